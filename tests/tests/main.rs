@@ -15,6 +15,7 @@ mod ingress;
 mod kafka_clients;
 mod listeners;
 mod login;
+mod mirrors;
 mod packages;
 mod power_loss;
 mod queue_reports;

@@ -16,7 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let root = ROOTS.into_iter().find(|root| Path::new(root).join("highwater").is_dir());
     let root = root.ok_or("there is no folder with the .proto files")?;
     println!("cargo:rerun-if-changed={root}");
-    let public = ["common", "produce", "read", "admin", "group", "queue", "routing", "operator"]
+    let public = ["common", "produce", "read", "admin", "group", "queue", "routing", "operator", "mirror"]
         .map(|name| format!("highwater/v1/{name}.proto"));
     let descriptors = protox::compile(public, [root])?;
     let out = env::var("OUT_DIR")?;

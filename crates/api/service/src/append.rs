@@ -111,6 +111,7 @@ impl LocalReplica {
         key: Option<IdempotencyKey>,
         options: AppendOptions,
     ) -> Result<PendingAppend, ApiError> {
+        self.check_writable()?;
         let AppendOptions { first_sequence, acks, permit, transaction, room } = options;
         let transaction = transaction.map(|admission| admission.to(self.id()));
         // A batch that the coordinator has refused goes to the partition too, which then lets no later one overtake it.
@@ -120,7 +121,7 @@ impl LocalReplica {
             (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
             (Some(_), _) => return Err(BatchError::Transactional.into()),
         };
-        let conditions = Conditions { first_sequence, key, transaction, room, term: None };
+        let conditions = Conditions { first_sequence, key, transaction, room, term: None, at: None };
         if self.topic.settings.stream_name().is_some() {
             let (ticket, at) =
                 Box::pin(service.append_to_stream(self, Foreign { batch, conditions, acks, permit })).await?;

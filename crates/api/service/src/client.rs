@@ -17,6 +17,7 @@ mod logs;
 mod lookups;
 mod management;
 mod messages;
+mod mirrors;
 mod named_streams;
 mod share_groups;
 mod share_records;

@@ -78,6 +78,7 @@ impl Host {
         shared.shutdown.spawn_background(service.clone().supervise_movers());
         shared.shutdown.spawn_background(service.clone().run_sqs_move_tasks());
         shared.shutdown.spawn_background(service.clone().sweep_streams());
+        shared.shutdown.spawn_background(service.clone().run_mirrors());
         let (router, metadata) = (node.router().clone(), node.controller_leadership());
         let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
         self.add_metrics(Arc::new(shared.budgets.clone()));
@@ -86,6 +87,7 @@ impl Host {
         self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
         self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
+        self.add_metrics(Arc::new(crate::mirrors::MirrorSource(service.clone())));
         *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
         Running(service)
     }

@@ -43,6 +43,7 @@ pub mod login;
 pub mod management;
 pub mod messaging;
 pub mod metrics;
+pub mod mirrors;
 mod permissions;
 mod produce;
 mod proxies;

@@ -62,6 +62,11 @@ impl LocalReplica {
         TopicPartition { topic: self.topic.id, partition: self.partition }
     }
 
+    /// Refuses a change of the records while a mirror copies the topic.
+    pub(crate) fn check_writable(&self) -> Result<(), ApiError> {
+        self.topic.read_only_reason().map_or(Ok(()), |reason| Err(ApiError::invalid(reason)))
+    }
+
     /// Checks that this node leads the partition.
     pub(crate) fn check_leader(&self) -> Result<(), ApiError> {
         let led = self.handle.leadership();
@@ -111,6 +116,7 @@ impl LocalReplica {
         below: Option<Offset>,
         deadline: Instant,
     ) -> Result<Offset, ApiError> {
+        self.check_writable()?;
         let delete = async {
             let below = match below {
                 Some(below) => below,

@@ -115,6 +115,7 @@ pub(crate) struct Shared {
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
     pub(crate) messaging: crate::messaging::Messaging,
+    pub(crate) mirrors: crate::mirrors::Mirrors,
     pub(crate) appenders: crate::streams::Appenders,
     pub(crate) subscriptions: crate::broadcast::Subscriptions,
 }
@@ -131,6 +132,7 @@ impl Shared {
             traces: Traces::of_process(options.clock.clone()),
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),
+            mirrors: crate::mirrors::Mirrors::new(options.audit_topic),
             appenders: Default::default(),
             subscriptions: Default::default(),
             clock: options.clock,

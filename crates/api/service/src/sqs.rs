@@ -101,7 +101,8 @@ impl Service {
 
     /// Returns a queue if this node leads it.
     pub(crate) fn led_sqs_queue(&self, topic: TopicId) -> Option<Arc<SqsQueue>> {
-        let queue = self.router.image().sqs_queue_of_topic(topic).cloned()?;
+        let image = self.router.image();
+        let queue = image.sqs_queue_of_topic(topic).filter(|_| !image.is_on_standby(topic)).cloned()?;
         self.router.open_partition(partition_of(&queue))?.leadership().serves_writes.then_some(queue)
     }
 

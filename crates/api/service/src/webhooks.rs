@@ -45,7 +45,8 @@ impl Service {
     pub(crate) fn own_webhooks(&self) -> Vec<(TopicId, Webhook)> {
         let image = self.router.image();
         let own = image.webhooks().filter(|webhook| self.led_partition(webhook.topic.as_str(), 0).is_ok());
-        own.filter_map(|webhook| Some((image.topic(&webhook.topic)?.id, webhook.clone()))).collect()
+        let own = own.filter_map(|webhook| Some((image.topic(&webhook.topic)?.id, webhook.clone())));
+        own.filter(|(topic, _)| !image.is_on_standby(*topic)).collect()
     }
 
     fn webhook(&self, name: &str) -> Result<Webhook> {

@@ -13,7 +13,7 @@ use crate::console::remark;
 use crate::error::{CliError, explained};
 use crate::{
     access_key, acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man,
-    message, produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
+    message, mirror, produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
 };
 
 const FOOTER: &str = "\
@@ -68,6 +68,9 @@ pub(crate) enum Verb {
     /// Send the messages of a topic to a URL
     #[command(alias = "webhooks")]
     Webhook(OnCluster<webhook::WebhookVerb>),
+    /// Copy the topics of Kafka or of another cluster
+    #[command(alias = "mirrors")]
+    Mirror(OnCluster<mirror::MirrorVerb>),
     /// Create, list and delete virtual hosts
     #[command(alias = "vhosts")]
     Vhost(OnCluster<amqp::vhost::VhostVerb>),

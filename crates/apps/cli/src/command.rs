@@ -23,7 +23,7 @@ const SECTIONS: [(&str, &[&str]); 6] = [
     ("RabbitMQ's clients", &["vhost", "exchange", "policy", "amqp"]),
     (
         "Nodes and clusters",
-        &["dev", "server", "cluster", "health", "connection", "config", "dump", "restore", "recover"],
+        &["dev", "server", "cluster", "health", "connection", "mirror", "config", "dump", "restore", "recover"],
     ),
     ("Security", &["cert", "user", "token", "access-key", "acl", "quota"]),
     ("Tools", &["bench", "profile", "completions", "man", "help"]),

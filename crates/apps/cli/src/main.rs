@@ -32,6 +32,7 @@ mod lines;
 mod logging;
 mod man;
 mod message;
+mod mirror;
 mod names;
 mod names_in_cluster;
 mod nearest;
@@ -117,6 +118,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Token(args) => on_cluster(args.connect.clone(), Box::pin(token::run(args))),
         Verb::AccessKey(args) => on_cluster(args.connect.clone(), Box::pin(access_key::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
+        Verb::Mirror(args) => on_cluster(args.connect.clone(), Box::pin(mirror::run(args))),
         Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
         Verb::Policy(args) => on_cluster(args.connect.clone(), Box::pin(amqp::policy::run(args))),
         Verb::Vhost(args) => on_cluster(args.connect.clone(), Box::pin(amqp::vhost::run(args))),

@@ -7,6 +7,7 @@ mod access_keys;
 mod cluster;
 mod connections;
 mod groups;
+mod mirrors;
 mod model;
 mod queues;
 mod quotas;
@@ -30,7 +31,7 @@ use crate::wire::{FromWire, Required};
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
-pub use self::{access_keys::*, connections::*, restore::*, routing::*, webhooks::*};
+pub use self::{access_keys::*, connections::*, mirrors::*, restore::*, routing::*, webhooks::*};
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.

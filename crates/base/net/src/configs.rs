@@ -52,7 +52,11 @@ impl Configs {
         let mut to_nodes = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(ServerVerifier { chains, time: time.clone() }))
+            .with_custom_certificate_verifier(Arc::new(ServerVerifier {
+                chains,
+                time: time.clone(),
+                checks_name: true,
+            }))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&cluster))));
         to_nodes.alpn_protocols = Port::GRPC.protocols();
         Ok(Self {
@@ -126,7 +130,7 @@ fn verifier(
 /// every client has one of the others. AES-128 comes first, because it is quicker than AES-256 and as strong as these
 /// curves.
 #[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     let quickest = [
         cipher_suite::TLS13_AES_128_GCM_SHA256,

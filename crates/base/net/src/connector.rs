@@ -48,10 +48,7 @@ impl Connector {
     pub async fn connect(&self, address: &str) -> Result<Stream, ConnectError> {
         let stream = open(address).await?;
         let Some(configs) = self.tls.configs() else { return Ok(Stream::plain(stream)) };
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-            .map_err(|_| ConnectError::Tls(format!("{host:?} is not a valid TLS server name")))?;
-        match TlsConnector::from(configs.to_nodes.clone()).connect(name, stream).await {
+        match TlsConnector::from(configs.to_nodes.clone()).connect(server_name(address)?, stream).await {
             Ok(stream) => Ok(Stream::opened(stream)),
             Err(error) if self.tls.takes_plain(self.port) && refusal::is_plain(&error) => {
                 Ok(Stream::plain(open(address).await?))
@@ -61,7 +58,13 @@ impl Connector {
     }
 }
 
-async fn open(address: &str) -> io::Result<TcpStream> {
+pub(crate) fn server_name(address: &str) -> Result<ServerName<'static>, ConnectError> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+        .map_err(|_| ConnectError::Tls(format!("{host:?} is not a valid TLS server name")))
+}
+
+pub(crate) async fn open(address: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)

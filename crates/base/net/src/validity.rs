@@ -49,6 +49,7 @@ impl fmt::Debug for NodeTime {
 pub(crate) struct ServerVerifier {
     pub(crate) chains: Arc<WebPkiServerVerifier>,
     pub(crate) time: NodeTime,
+    pub(crate) checks_name: bool,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -60,7 +61,13 @@ impl ServerCertVerifier for ServerVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.time.verify(now, |now| self.chains.verify_server_cert(own, chain, name, ocsp, now))
+        self.time.verify(now, |now| match self.chains.verify_server_cert(own, chain, name, ocsp, now) {
+            // The name is checked last, so the chain is valid.
+            Err(Error::InvalidCertificate(
+                rustls::CertificateError::NotValidForName | rustls::CertificateError::NotValidForNameContext { .. },
+            )) if !self.checks_name => Ok(ServerCertVerified::assertion()),
+            verified => verified,
+        })
     }
 
     fn verify_tls12_signature(

@@ -20,6 +20,7 @@
 mod builder;
 mod compressed;
 mod compression;
+mod copied;
 mod crc;
 mod cursor;
 mod each;
@@ -34,12 +35,13 @@ mod valid;
 
 pub use builder::{BatchBuilder, NO_HEADERS};
 pub use compression::{Compression, UnknownCompressionName};
+pub use copied::{Absent, has_counted_holes};
 pub use crc::verify_crc;
 pub use each::{EachRecord, each_record};
 pub use error::{BatchError, RecordProblem};
 pub use gap::gap;
 pub use header::{BatchHeader, HEADER_BYTES, ProducerStamp, stamp};
-pub use marker::Marker;
+pub use marker::{Marker, is_abort_marker};
 pub use records::{HeaderName, Record, RecordHeader, Records, records};
 pub use retain::{RecordKey, each_key, empty_batch, retain};
 pub use valid::{PackedBatch, ValidBatch};

@@ -21,6 +21,7 @@
 //! | 16 | replayed messages, and the calls about dead-letter queues, stuck consumers and connections |
 //! | 17 | policies, further exchange types and queue arguments, SNS subscriptions over HTTP |
 //! | 18 | streams with ids, erased records, assigned messages, notes of partitions, channels |
+//! | 19 | mirrors |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -73,7 +74,9 @@ impl FeatureLevel {
     pub const SEVENTEEN: Self = Self::new(17);
     /// Streams with ids, erased records, assigned messages, notes of partitions, and channels.
     pub const EIGHTEEN: Self = Self::new(18);
+    /// Mirrors.
+    pub const NINETEEN: Self = Self::new(19);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::EIGHTEEN;
+    pub const NEWEST: Self = Self::NINETEEN;
 }

@@ -25,6 +25,7 @@ mod headers;
 mod priorities;
 mod retained;
 mod scan;
+mod standby;
 mod weight;
 
 pub use activity::{Activity, Lent, Loans, OpenStream, WorkerCount};

@@ -211,6 +211,12 @@ calls! {
     "/highwater.v1.OperatorService/ListQueueConditions" => Client::list_queue_conditions,
     "/highwater.v1.OperatorService/ListClients" => Client::list_clients,
     "/highwater.v1.OperatorService/CloseClient" => Client::close_client,
+    "/highwater.v1.MirrorService/CreateMirror" => Client::create_mirror,
+    "/highwater.v1.MirrorService/UpdateMirror" => Client::update_mirror,
+    "/highwater.v1.MirrorService/DeleteMirror" => Client::delete_mirror,
+    "/highwater.v1.MirrorService/SteerMirror" => Client::steer_mirror,
+    "/highwater.v1.MirrorService/ListMirrors" => Client::list_mirrors,
+    "/highwater.v1.MirrorService/ReadMirrorComparison" => Client::read_mirror_comparison,
 }
 
 pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {

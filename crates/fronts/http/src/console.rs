@@ -70,6 +70,7 @@ pub(crate) fn routes() -> Router {
         page::<pages::Queue>(),
         page::<pages::DeadQueues>(),
         page::<pages::DeadLetters>(),
+        page::<pages::Mirrors>(),
         page::<pages::Webhooks>(),
         page::<pages::Webhook>(),
         page::<pages::VirtualHosts>(),

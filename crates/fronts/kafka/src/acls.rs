@@ -86,6 +86,36 @@ pub(super) async fn delete(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
+/// Writes the filter that selects all rules, for the source of a mirror.
+pub(super) fn write_any(body: &mut Writer) {
+    body.i8(ANY_NUMBER);
+    body.nullable_text(None);
+    body.i8(ANY_NUMBER);
+    body.nullable_text(None);
+    body.nullable_text(None);
+    body.i8(ANY_NUMBER);
+    body.i8(ANY_NUMBER);
+}
+
+/// A rule of a source, or its description if no rule here can express it.
+type Described = Result<AccessRule, String>;
+
+/// Reads the answer to that filter: its error code, and the rules.
+pub(super) fn read_described(body: &mut Reader) -> Result<(i16, Vec<Described>), Malformed> {
+    let (_throttle, code, _message) = (body.i32()?, body.i16()?, body.nullable_text()?);
+    let resources = body.structs(|body| {
+        // Each rule gets a copy of the name. A longer one is refused anyway.
+        let (resource, name, form) = (body.i8()?, body.text()?.chars().take(257).collect::<String>(), body.i8()?);
+        body.structs(|body| {
+            let (principal, host, operation, permission) = (body.text()?, body.text()?, body.i8()?, body.i8()?);
+            let text = format!("{principal}, operation {operation} on '{name}' of type {resource}");
+            let (name, principal, host) = (Some(name.clone()), Some(principal), Some(host));
+            Ok(Fields { resource, name, form, principal, host, operation, permission }.rule().map_err(|_| text))
+        })
+    })?;
+    Ok((code, resources.concat()))
+}
+
 /// Returns the argument for an operation on rules. Kafka's tools expect a refusal where rules have no effect.
 fn decoded<T>(argument: Result<T, Refusal>, context: &Context) -> (Decoded<T>, Fault) {
     let message = "the cluster has no users, so everybody may do everything; create a user first";

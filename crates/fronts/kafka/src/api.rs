@@ -13,8 +13,10 @@ macro_rules! apis {
         }
 
         impl Api {
-            /// Every API, by key.
-            pub const ALL: &'static [Self] = &[$(Self::$name,)+];
+            const SERVED: &'static [Self] = &[$(Self::$name,)+];
+
+            /// Every API of Kafka, by key. The last one of the table is not, and clients are not told of it.
+            pub const ALL: &'static [Self] = Self::SERVED.split_at(Self::SERVED.len() - 1).0;
 
             /// Returns the API's number on the wire.
             pub const fn key(self) -> i16 {
@@ -164,12 +166,14 @@ apis! {
     AlterShareGroupOffsets = 91, 0..=0, flexible from 0;
     /// Deletes the offsets of a share group in topics.
     DeleteShareGroupOffsets = 92, 0..=0, flexible from 0;
+    /// Tells a standby the definitions of this cluster and the state of its queues.
+    DescribeForStandby = 24_000, 0..=0, flexible from 1;
 }
 
 impl Api {
     /// Returns the API with this number, if it is served.
     pub(super) fn from_key(key: i16) -> Option<Self> {
-        Self::ALL.iter().copied().find(|api| api.key() == key)
+        Self::SERVED.iter().copied().find(|api| api.key() == key)
     }
 
     pub(super) fn serves(self, version: i16) -> bool {

@@ -52,6 +52,7 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
         Api::Fetch => Box::pin(fetch::answer(call, context, &mut sessions.fetch)),
         Api::ShareFetch | Api::ShareAcknowledge => Box::pin(share::records::answer(call, context, &mut sessions.share)),
+        Api::DescribeForStandby => Box::pin(super::describe_for_standby::answer(call, context)),
         Api::ShareGroupHeartbeat => Box::pin(share::members::heartbeat(call, context)),
         Api::ShareGroupDescribe => Box::pin(share::members::describe(call, context)),
         Api::DescribeShareGroupOffsets => Box::pin(share::offsets::describe(call, context)),

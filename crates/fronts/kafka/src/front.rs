@@ -86,4 +86,10 @@ impl Front for Kafka {
     fn serve(self: Arc<Self>, connection: Connection) -> BoxFuture<'static, ()> {
         Box::pin(connection::serve(self, connection))
     }
+
+    fn start(self: Arc<Self>, node: highwater_service::Client) {
+        if let Err(error) = node.set_mirror_dialer(Arc::new(crate::source::KafkaDialer)) {
+            tracing::error!(%error, "this node cannot run mirrors");
+        }
+    }
 }

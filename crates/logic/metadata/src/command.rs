@@ -18,6 +18,7 @@ use highwater_types::{
 
 use crate::access_key::AccessKey;
 use crate::group_config::GroupConfigChange;
+use crate::mirror::MirrorCommand;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::QuotaChange;
 use crate::record::{DecodeError, MetadataRecord};
@@ -209,6 +210,11 @@ pub enum Command {
         /// What becomes of it.
         command: crate::RemainsCommand,
     },
+    /// Creates, changes or removes a mirror.
+    Mirror {
+        name: String,
+        command: MirrorCommand,
+    },
     /// Reports which bucket a node has.
     NoteBucket(crate::BucketFound),
     /// Changes some settings of a group, and leaves the others.
@@ -264,6 +270,7 @@ oneof! {
         Remains { topic = 1, command = 2 } = 60,
         NoteBucket(found) = 65,
         DeleteTopicWithId { topic = 1 } = 70,
+        Mirror { name = 1, command = 2 } = 75,
     }
 }
 
@@ -409,6 +416,7 @@ impl Command {
                 | Self::DeleteTopic { .. }
                 | Self::Remains { command: crate::RemainsCommand::Restore { .. }, .. }
                 | Self::FormCluster { .. }
+                | Self::Mirror { command: MirrorCommand::Create(_) | MirrorCommand::Remove { .. }, .. }
                 | Self::SetUser { mode: SetUserMode::Create | SetUserMode::CreateOrdinary, .. }
                 | Self::RemoveUser { .. }
                 | Self::CreateAccessKey(_)

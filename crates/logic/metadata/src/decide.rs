@@ -9,6 +9,7 @@ mod access_keys;
 mod groups;
 mod levels;
 mod manual;
+mod mirrors;
 mod moves;
 mod nodes;
 mod quotas;
@@ -26,6 +27,7 @@ mod webhooks;
 
 use highwater_types::{FeatureLevel, ProducerId};
 
+pub(crate) use self::access::invalid as invalid_rule;
 pub use self::nodes::removal;
 use crate::command::{Command, CommandError, Context, Decision, Reply};
 use crate::image::MetadataImage;
@@ -43,6 +45,9 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
     }
     let decision = carry_out(image, command, context)?;
     shares::check(image, &decision.records, context)?;
+    if !matches!(command, Command::Mirror { .. } | Command::FormCluster { .. }) && image.mirrors().len() > 0 {
+        mirrors::check_others(image, &decision.records)?;
+    }
     Ok(restore::with_remains(image, decision, context))
 }
 
@@ -103,6 +108,7 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::Topology(request) => topology::decide(image, request, context),
         Command::NoteBucket(found) => tiering::note_bucket(image, *found, context),
         Command::Remains { topic, command } => restore::decide(image, *topic, command, context),
+        Command::Mirror { name, command } => mirrors::decide(image, name, command, context),
         Command::Sqs(command) => sqs::decide(image, command, context),
         Command::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
     }

@@ -34,6 +34,7 @@ pub(crate) use self::holdings::Holdings;
 use crate::access_key::AccessKey;
 use crate::assignment::Assignment;
 use crate::group_config::{GroupConfig, GroupOverrides};
+use crate::mirror::Mirror;
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
 use crate::record::MetadataRecord;
@@ -68,6 +69,7 @@ pub struct MetadataImage {
     rules: Arc<BTreeSet<AccessRule>>,
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
+    mirrors: Arc<BTreeMap<String, Arc<Mirror>>>,
     /// By id.
     access_keys: Arc<BTreeMap<String, AccessKey>>,
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
@@ -198,6 +200,17 @@ impl MetadataImage {
         self.webhooks.values()
     }
 
+    /// Returns the mirrors, sorted by name.
+    pub fn mirrors(&self) -> impl ExactSizeIterator<Item = &Arc<Mirror>> {
+        self.mirrors.values()
+    }
+
+    /// Returns the image for a standby, without the secrets that only this cluster needs.
+    #[must_use]
+    pub fn for_standby(&self) -> Self {
+        Self { node_secret: Bytes::new(), mirrors: Arc::default(), ..self.clone() }
+    }
+
     pub fn access_keys(&self) -> impl ExactSizeIterator<Item = &AccessKey> {
         self.access_keys.values()
     }
@@ -296,11 +309,7 @@ impl MetadataImage {
             }),
             MetadataRecord::NodeFenced { node } => self.change_node(*node, |member| member.is_fenced = true),
             MetadataRecord::NodeUnfenced { node } => self.change_node(*node, |member| member.is_fenced = false),
-            MetadataRecord::NodeRemoved { node } => {
-                if let Some(member) = Arc::make_mut(&mut self.members).remove(node) {
-                    Arc::make_mut(&mut self.removed).insert(*node, member.registration.uuid);
-                }
-            }
+            MetadataRecord::NodeRemoved { node } => self.remove_node(*node),
             MetadataRecord::PartitionAssigned { partition: id, assignment } => self.change(id.topic, |topic| {
                 let at = usize::try_from(id.partition.get()).unwrap_or(usize::MAX);
                 if let Some(current) = topic.partitions.get_mut(at) {
@@ -343,6 +352,9 @@ impl MetadataImage {
             MetadataRecord::SqsMoveAdvanced(progress) => self.advance_sqs_move(progress),
             MetadataRecord::SigningKeySet(key) => self.signing_key = Some(Arc::clone(key)),
             MetadataRecord::QuotaSet(quota) => self.set_quota(quota),
+            MetadataRecord::MirrorSet(it) => drop(Arc::make_mut(&mut self.mirrors).insert(it.name.clone(), it.clone())),
+            MetadataRecord::MirrorRemoved { name } => drop(Arc::make_mut(&mut self.mirrors).remove(name)),
+            MetadataRecord::TopicMirrored { topic, mirrored: to } => self.change(*topic, |it| it.mirrored = to.clone()),
         }
     }
 
@@ -371,6 +383,12 @@ impl MetadataImage {
         match Arc::make_mut(&mut self.members).entry(node.node) {
             Entry::Occupied(mut known) => known.get_mut().registration = node.clone(),
             Entry::Vacant(new) => drop(new.insert(Member::new(node.clone()))),
+        }
+    }
+
+    fn remove_node(&mut self, node: NodeId) {
+        if let Some(member) = Arc::make_mut(&mut self.members).remove(&node) {
+            Arc::make_mut(&mut self.removed).insert(node, member.registration.uuid);
         }
     }
 

@@ -1,5 +1,5 @@
 //! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, its
-//! webhooks, its exchanges and named queues, its SQS queues, and its users with their permissions and quotas.
+//! webhooks, its mirrors, its exchanges and named queues, its SQS queues, and its users with their permissions and quotas.
 //!
 //! Owns: the persisted records ([`record`]), the image that the replayed records build ([`image`]), the decisions that
 //! produce records ([`decide()`]), placement, planning ([`plan`]), and the table of topic settings.
@@ -19,6 +19,7 @@ pub mod command;
 pub mod decide;
 pub mod group_config;
 pub mod image;
+pub mod mirror;
 pub mod nearest;
 pub mod node;
 pub mod placement;

@@ -21,6 +21,7 @@ use highwater_types::{
 use crate::access_key::AccessKey;
 use crate::assignment::Assignment;
 use crate::group_config::GroupOverrides;
+use crate::mirror::{Mirror, Mirrored};
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::Quota;
 use crate::settings::TopicSettings;
@@ -158,6 +159,16 @@ pub enum MetadataRecord {
         /// The deleted topic.
         topic: TopicId,
     },
+    /// This mirror exists.
+    MirrorSet(Arc<Mirror>),
+    MirrorRemoved {
+        name: String,
+    },
+    /// A topic is mirrored in this way, or no longer.
+    TopicMirrored {
+        topic: TopicId,
+        mirrored: Option<Arc<Mirrored>>,
+    },
     /// The cluster has this bucket.
     BucketSet(crate::SharedBucket),
     /// A group has exactly these settings of its own.
@@ -215,6 +226,9 @@ oneof! {
         RemainsSet(remains) = 50,
         RemainsForgotten { topic = 1 } = 51,
         BucketSet(bucket) = 55,
+        MirrorSet(mirror) = 60,
+        MirrorRemoved { name = 1 } = 61,
+        TopicMirrored { topic = 1, mirrored = 2 } = 62,
     }
 }
 
@@ -301,6 +315,9 @@ impl fmt::Display for MetadataRecord {
             Self::BucketSet(bucket) => write!(f, "bucket-set id={} nodes={}", bucket.id, bucket.found_by.len()),
             Self::RemainsSet(it) => write!(f, "remains-set topic={} is_expired={}", it.topic.id, it.is_expired),
             Self::RemainsForgotten { topic } => write!(f, "remains-forgotten topic={topic}"),
+            Self::MirrorSet(mirror) => write!(f, "mirror-set name={} phase={:?}", mirror.name, mirror.phase),
+            Self::MirrorRemoved { name } => write!(f, "mirror-removed name={name}"),
+            Self::TopicMirrored { topic, mirrored } => write_copy(f, &format!("mirrored topic={topic}"), mirrored),
             Self::NodeSecretSet { .. } => write!(f, "node-secret-set"),
             Self::RuleAdded(rule) => write!(f, "rule-added {rule}"),
             Self::RuleRemoved(rule) => write!(f, "rule-removed {rule}"),
@@ -328,12 +345,18 @@ impl fmt::Display for MetadataRecord {
 }
 
 fn write_topic(f: &mut fmt::Formatter<'_>, topic: &Topic) -> fmt::Result {
-    let Topic { id, name, created_at, replicas, partitions, settings, origin, creator } = topic;
+    let Topic { id, name, created_at, replicas, partitions, settings, origin, creator, mirrored } = topic;
     write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
     write_assignments(f, partitions)?;
     origin.iter().try_for_each(|origin| write!(f, " restored_from={}", origin.home))?;
     creator.iter().try_for_each(|creator| write!(f, " creator={creator:?}"))?;
+    write_copy(f, "", mirrored)?;
     write_settings(f, settings)
+}
+
+fn write_copy(f: &mut fmt::Formatter<'_>, before: &str, mirrored: &Option<Arc<Mirrored>>) -> fmt::Result {
+    f.write_str(before)?;
+    mirrored.iter().try_for_each(|it| write!(f, " mirror={} stage={:?}", it.mirror, it.stage))
 }
 
 fn write_registration(f: &mut fmt::Formatter<'_>, registration: &NodeRegistration) -> fmt::Result {

@@ -54,6 +54,8 @@ pub struct SqsQueue {
     pub is_for_endpoint: bool,
     /// How often a FIFO queue was purged. Each purge begins a new set of deduplication ids.
     pub purges: u64,
+    /// In a standby: the topic that the queue had in its first cluster.
+    pub first_topic: Option<TopicId>,
 }
 
 message! {
@@ -61,11 +63,16 @@ message! {
         topic = 1, name = 2, is_adopted = 3, version = 4, created_at = 5, modified_at = 6, is_fifo = 7,
         visibility_s = 8, delay_s = 9, wait_s = 10, retention_s = 11, message_bytes_max = 12, deduplicates_content = 13,
         deduplicates_by_group = 14, redrive = 15, other_attributes = 16, tags = 17, move_tasks = 18,
-        is_for_endpoint = 19, purges = 20,
+        is_for_endpoint = 19, purges = 20, first_topic = 21,
     }
 }
 
 impl SqsQueue {
+    /// Returns the topic from which the ids of its messages follow, so that a failover changes none.
+    pub fn topic_of_ids(&self) -> TopicId {
+        self.first_topic.unwrap_or(self.topic)
+    }
+
     /// Returns a standard queue with Amazon's defaults. The controller gives it its topic.
     pub fn new(name: TopicName, now: Timestamp) -> Self {
         Self {
@@ -89,6 +96,7 @@ impl SqsQueue {
             move_tasks: Vec::new(),
             is_for_endpoint: false,
             purges: 0,
+            first_topic: None,
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use highwater_types::{FeatureLevel, PartitionId, Timestamp, TopicId, TopicName, UserName, message};
 
 use crate::assignment::{Assignment, count};
+use crate::mirror::Mirrored;
 use crate::restore::Origin;
 use crate::settings::{Setting, SettingValue, TopicSettings, majority};
 
@@ -52,10 +53,14 @@ pub struct Topic {
     pub origin: Option<Arc<Origin>>,
     /// The user against whose share its replicas and its disk space count. Without one, it has a share of its own.
     pub creator: Option<UserName>,
+    /// Set if a mirror copies it, or has copied it.
+    pub mirrored: Option<Arc<Mirrored>>,
 }
 
 message! {
-    Topic { id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7, creator = 8 }
+    Topic {
+        id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7, creator = 8, mirrored = 9,
+    }
 }
 
 /// Who gets one share of the replicas and of the disks.

@@ -40,6 +40,7 @@ fn topic(number: u128, name: &str) -> Topic {
         partitions: vec![assignment(&[1, 2]), assignment(&[2, 1])],
         settings,
         origin: None,
+        mirrored: None,
         creator: None,
     }
 }

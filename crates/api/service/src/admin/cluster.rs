@@ -54,6 +54,7 @@ impl Service {
         let parts = DescribeReplicas { with_queue_findings: without.is_none(), ..Default::default() };
         let described = self.cluster_description.described_with(None, parts).await;
         let queues = self.queue_health(&described);
+        let mirrors = if without.is_none() { self.as_node().mirror_health().await } else { Default::default() };
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
@@ -92,8 +93,8 @@ impl Service {
             Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
         });
         Ok(v1::ClusterHealthResponse {
-            problems: found.chain(transactions).chain(queues.problems).collect(),
-            notices: queues.notices,
+            problems: found.chain(transactions).chain(queues.problems).chain(mirrors.problems).collect(),
+            notices: [queues.notices, mirrors.notices].concat(),
         })
     }
 

@@ -224,4 +224,10 @@ calls! {
     /// Lists the connections of all protocols.
     list_clients(ListClientsRequest) -> ListClientsResponse;
     close_client(CloseClientRequest) -> CloseClientResponse;
+    create_mirror(CreateMirrorRequest) -> MirrorPlan;
+    update_mirror(UpdateMirrorRequest) -> MirrorPlan;
+    delete_mirror(DeleteMirrorRequest) -> DeleteMirrorResponse;
+    steer_mirror(SteerMirrorRequest) -> SteerMirrorResponse;
+    list_mirrors(ListMirrorsRequest) -> ListMirrorsResponse;
+    read_mirror_comparison(ReadMirrorComparisonRequest) -> MirrorComparison;
 }

@@ -23,6 +23,7 @@ use super::*;
 use crate::front::Resources;
 use crate::host::INTERNAL;
 use crate::login::{LoginOptions, Mechanism, ScramCredential};
+use crate::mirrors::{Broker, SourceCall, SourceLogin};
 use crate::topics::{NewTopic, TopicChange, TopicKey};
 use crate::webhooks::{Webhook, WebhookCaller};
 use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish};
@@ -188,7 +189,7 @@ const TOPICS: [Row; 21] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 36] = rows! { id;
+const CLUSTER: [Row; 38] = rows! { id;
     has_policies() sync;
     tagged_users() sync;
     put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
@@ -225,6 +226,8 @@ const CLUSTER: [Row; 36] = rows! { id;
     own_webhooks() sync;
     prepare_webhook("hook");
     webhook_policy("hook") sync;
+    set_mirror_dialer(Arc::new(NoCaller)) sync;
+    answer_standby(Bytes::new());
 };
 
 const STREAMS: [Row; 5] = [
@@ -401,5 +404,11 @@ impl WebhookCaller for NoCaller {
 
     fn test<'a>(&'a self, _: &'a Webhook) -> BoxFuture<'a, v1::WebhookCall> {
         Box::pin(async { v1::WebhookCall::default() })
+    }
+}
+
+impl crate::mirrors::Dialer for NoCaller {
+    fn dial<'a>(&'a self, _: &'a str, _: &'a SourceLogin) -> SourceCall<'a, Box<dyn Broker>> {
+        Box::pin(std::future::pending())
     }
 }

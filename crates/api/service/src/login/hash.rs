@@ -116,9 +116,13 @@ pub(super) fn is_derived_from(mechanism: Mechanism, verifier: &Verifier, text: &
 }
 
 fn derive(mechanism: Mechanism, password: &str, salt: &[u8], iterations: NonZeroU32) -> Verifier {
+    from_salted(mechanism, &salted(mechanism, password, salt, iterations), salt, iterations.get())
+}
+
+pub(super) fn salted(mechanism: Mechanism, password: &str, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
     let mut salted = vec![0; mechanism.digest().output_len()];
     pbkdf2::derive(mechanism.pbkdf2(), iterations, salt, password.as_bytes(), &mut salted);
-    from_salted(mechanism, &salted, salt, iterations.get())
+    salted
 }
 
 /// Returns what is stored of a password that is hashed already.

@@ -17,7 +17,7 @@ const SECRET_BYTES: usize = 32;
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Returns a new secret, which the cluster uses if it has none yet.
-pub(super) fn new_node_secret() -> Bytes {
+pub(crate) fn new_node_secret() -> Bytes {
     Bytes::copy_from_slice(&random::<SECRET_BYTES>())
 }
 

@@ -145,7 +145,9 @@ impl Service {
         let options = &queue.options;
         let topic = match queue.home {
             Home::Memory { node, .. } => return node == self.router.node() && options.expires_ms.is_some(),
-            Home::Topic(_) if options.kind == QueueKind::Stream => return false,
+            Home::Topic(topic) if options.kind == QueueKind::Stream || self.router.image().is_on_standby(topic) => {
+                return false;
+            }
             Home::Topic(topic) => topic,
         };
         let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });

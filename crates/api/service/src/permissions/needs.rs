@@ -127,6 +127,13 @@ needs! {
         _ => queue!(Describe, Describe, it).to_vec(),
     };
     CloseClientRequest(_) about(it) format!("connection:{}", it.id) => [Access::cluster(Alter)];
+    CreateMirrorRequest(_) [validate_only] about(it) format!("mirror:{}", it.name) => [Access::cluster(Alter)];
+    UpdateMirrorRequest(_) [validate_only] about(it) format!("mirror:{}", it.name) => [Access::cluster(Alter)];
+    DeleteMirrorRequest(_) about(it) format!("mirror:{}", it.name) => [Access::cluster(Alter)];
+    SteerMirrorRequest(_) [validate_only] about(it) format!("mirror:{} {:?}", it.name, it.action())
+        => [Access::cluster(Alter)];
+    ListMirrorsRequest(_) => [Access::cluster(Describe)];
+    ReadMirrorComparisonRequest(it) => [Access::cluster(Describe), Access::topic(Read, &it.topic)];
 
     CreateTopicRequest(it) => [Access::topic(Create, &it.name)];
     DeleteTopicRequest(it) => [Access::topic(Delete, &it.name)];

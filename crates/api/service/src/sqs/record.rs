@@ -20,7 +20,8 @@ const FACTOR: u128 = 0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835;
 /// Returns the id of a new message. It follows from the topic and the offset, so it is not stored.
 pub fn id_at(queue: &SqsQueue, offset: u64) -> Uuid {
     let mixed = u128::from(offset.wrapping_add(1)).wrapping_mul(FACTOR);
-    uuid::Builder::from_random_bytes((u128::from_be_bytes(queue.topic.to_bytes()) ^ mixed).to_be_bytes()).into_uuid()
+    uuid::Builder::from_random_bytes((u128::from_be_bytes(queue.topic_of_ids().to_bytes()) ^ mixed).to_be_bytes())
+        .into_uuid()
 }
 
 /// Reverses [`id_at`]; `None` for an id of another queue.
@@ -29,7 +30,7 @@ pub(crate) fn offset_of_id(queue: &SqsQueue, id: Uuid) -> Option<u64> {
     const KEPT: u128 = (1 << 62) - 1;
     // Each step of Newton's method doubles the number of bits in which this is the inverse of the factor.
     let inverse = (0..5).fold(FACTOR, |guess, _| guess.wrapping_mul(2_u128.wrapping_sub(FACTOR.wrapping_mul(guess))));
-    let mixed = id.as_u128() ^ u128::from_be_bytes(queue.topic.to_bytes());
+    let mixed = id.as_u128() ^ u128::from_be_bytes(queue.topic_of_ids().to_bytes());
     let offset = u64::try_from(mixed.wrapping_mul(inverse) & KEPT).ok()?.checked_sub(1)?;
     (id_at(queue, offset) == id).then_some(offset)
 }

@@ -110,6 +110,7 @@ impl Service {
         replica: &LocalReplica,
         work: impl FnOnce(oneshot::Sender<Result<T>>) -> Work,
     ) -> Result<T> {
+        replica.check_writable()?;
         let ((reply, answer), topic) = (oneshot::channel(), replica.topic.id);
         let mut job = Job { replica: replica.clone(), work: work(reply) };
         // The task closes its queue when it has been idle.

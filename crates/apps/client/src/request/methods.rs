@@ -125,6 +125,12 @@ methods! {
     locate_anywhere, LOCATE_ANYWHERE(LocateAnywhereRequest) -> LocateAnywhereResponse;
     list_clients, LIST_CLIENTS(ListClientsRequest) -> ListClientsResponse;
     close_client, CLOSE_CLIENT(CloseClientRequest) -> CloseClientResponse;
+    create_mirror, CREATE_MIRROR(CreateMirrorRequest) -> MirrorPlan;
+    update_mirror, UPDATE_MIRROR(UpdateMirrorRequest) -> MirrorPlan;
+    delete_mirror, DELETE_MIRROR(DeleteMirrorRequest) -> DeleteMirrorResponse;
+    steer_mirror, STEER_MIRROR(SteerMirrorRequest) -> SteerMirrorResponse;
+    list_mirrors, LIST_MIRRORS(ListMirrorsRequest) -> ListMirrorsResponse;
+    read_mirror_comparison, READ_MIRROR_COMPARISON(ReadMirrorComparisonRequest) -> MirrorComparison;
     import_definitions, IMPORT_DEFINITIONS(ImportDefinitionsRequest) -> ImportDefinitionsResponse;
 }
 

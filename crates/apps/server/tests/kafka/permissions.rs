@@ -74,6 +74,7 @@ fn ask(client: &mut Client, api: Api) -> Vec<i16> {
     };
     let mut call = Caller { client, version };
     match api {
+        Api::DescribeForStandby => unreachable!("it is not among the APIs of Kafka"),
         Api::Produce => call.codes(&produce_request(TOPIC, -1, &[(0, batch(&[b"one"]))])),
         Api::Fetch => call.codes(&fetch_request(TOPIC, 0, 1 << 20, &[(0, 0)])),
         Api::ShareGroupHeartbeat

@@ -30,6 +30,7 @@ use crate::batches::batch;
 #[allow(clippy::too_many_lines, reason = "one arm for each API")]
 fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
     match api {
+        Api::DescribeForStandby => unreachable!("it is not among the APIs of Kafka"),
         Api::ApiVersions => {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(text("witness"))

@@ -24,14 +24,14 @@ pub(super) fn check_compressed(
     bytes_max: usize,
     record_bytes_max: usize,
 ) -> Result<bool, BatchError> {
-    let mut has_trusted_headers = false;
+    let (mut has_trusted_headers, mut least_delta) = (false, 0);
     let compressed = batch.get(HEADER_BYTES..).unwrap_or_default();
     let mut window = Window::new(header.compression, compressed, bytes_max)?;
     for index in 0..header.record_count {
         let told = |problem| BatchError::Record { index, problem };
         window.hold_record(record_bytes_max, told)?;
         let mut cursor = Cursor::new(window.held());
-        has_trusted_headers |= check_record(header, index, &mut cursor).map_err(told)?;
+        has_trusted_headers |= check_record(header, index, &mut least_delta, &mut cursor).map_err(told)?;
         let unread = cursor.remaining();
         window.start = window.end - unread;
     }

@@ -26,3 +26,10 @@ pub(super) fn checksums(bytes: &[u8]) -> Option<(u32, u32)> {
 pub fn verify_crc(bytes: &[u8]) -> bool {
     checksums(bytes).is_some_and(|(stored, computed)| stored == computed)
 }
+
+/// Stores the checksum of a batch in it, and returns it; `None` if the batch has no whole header.
+pub(super) fn renew(batch: &mut [u8]) -> Option<u32> {
+    let crc = crc32c(batch.get(CRC_COVERS_FROM..)?);
+    batch.get_mut(CRC_AT..CRC_COVERS_FROM)?.copy_from_slice(&crc.to_be_bytes());
+    Some(crc)
+}

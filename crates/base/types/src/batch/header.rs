@@ -3,7 +3,7 @@
 //! All numbers are big endian. Reading does not check the header against the records; `valid.rs` does that.
 
 use super::compression::Compression;
-use super::crc::{CRC_AT, CRC_COVERS_FROM, crc32c};
+use super::crc;
 use super::cursor::Cursor;
 use super::error::BatchError;
 use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
@@ -222,9 +222,7 @@ impl BatchHeader {
     /// does not fit its field.
     pub(super) fn write(&self, batch: &mut [u8]) -> Option<()> {
         *batch.first_chunk_mut()? = self.encode()?;
-        let crc = crc32c(batch.get(CRC_COVERS_FROM..)?);
-        batch.get_mut(CRC_AT..CRC_COVERS_FROM)?.copy_from_slice(&crc.to_be_bytes());
-        Some(())
+        crc::renew(batch).map(drop)
     }
 
     /// Encodes the header with the current value of `crc`. Returns `None` if a value does not fit its field.

@@ -27,6 +27,14 @@ pub struct Marker {
     pub is_commit: bool,
 }
 
+/// Returns whether a control batch of any broker aborts a transaction.
+#[must_use]
+pub fn is_abort_marker(batch: &Bytes) -> bool {
+    let key = records(batch.clone()).ok().and_then(|mut records| records.next()?.ok()?.key);
+    // The type follows the version, which may be a later one.
+    key.is_some_and(|key| key.get(2..4) == ABORT.get(2..4))
+}
+
 impl Marker {
     /// Encodes the marker.
     ///

@@ -20,9 +20,9 @@ use crate::{Timestamp, limits};
 /// and none exceeds a limit of the readers. `max_timestamp` is not verified.
 #[derive(Clone, Debug)]
 pub struct ValidBatch {
-    header: BatchHeader,
-    bytes: Bytes,
-    has_trusted_headers: bool,
+    pub(super) header: BatchHeader,
+    pub(super) bytes: Bytes,
+    pub(super) has_trusted_headers: bool,
 }
 
 /// A batch that has passed all checks except those of its records.
@@ -84,11 +84,7 @@ impl PackedBatch {
     }
 
     fn check_records(&self, decompressed_bytes_max: usize) -> Result<bool, BatchError> {
-        let ValidBatch { header, bytes, .. } = &self.batch;
-        match header.compression {
-            Compression::None => check_records(header, bytes.get(HEADER_BYTES..).unwrap_or_default()),
-            _ => check_compressed(header, bytes, decompressed_bytes_max, self.record_bytes_max),
-        }
+        self.batch.check_records(decompressed_bytes_max, self.record_bytes_max)
     }
 }
 
@@ -135,6 +131,18 @@ impl ValidBatch {
         self.with_header(header)
     }
 
+    /// Returns whether a record has a trusted header.
+    pub(super) fn check_records(
+        &self,
+        decompressed_bytes_max: usize,
+        record_bytes_max: usize,
+    ) -> Result<bool, BatchError> {
+        match self.header.compression {
+            Compression::None => check_records(&self.header, self.bytes.get(HEADER_BYTES..).unwrap_or_default()),
+            _ => check_compressed(&self.header, &self.bytes, decompressed_bytes_max, record_bytes_max),
+        }
+    }
+
     pub(super) fn with_header(self, header: BatchHeader) -> Self {
         let mut bytes = BytesMut::from(&*self.bytes);
         // The header was read from a batch of this size, so it fits.
@@ -155,7 +163,7 @@ impl ValidBatch {
     }
 }
 
-fn check_size(bytes: &Bytes, bytes_max: usize) -> Result<(), BatchError> {
+pub(super) fn check_size(bytes: &Bytes, bytes_max: usize) -> Result<(), BatchError> {
     if bytes.len() > bytes_max {
         return Err(BatchError::TooLarge { bytes: bytes.len(), bytes_max });
     }
@@ -171,7 +179,7 @@ pub(super) fn check_one_batch(bytes: &Bytes, total_bytes: usize) -> Result<(), B
     }
 }
 
-fn check_checksum(bytes: &Bytes) -> Result<(), BatchError> {
+pub(super) fn check_checksum(bytes: &Bytes) -> Result<(), BatchError> {
     // Both are missing only from a batch without a whole header, which was refused before.
     let (stored, computed) = crc::checksums(bytes).unwrap_or_default();
     if stored == computed { Ok(()) } else { Err(BatchError::WrongChecksum { stored, computed }) }
@@ -203,10 +211,10 @@ fn check_client_rules(header: &BatchHeader) -> Result<(), BatchError> {
 }
 
 fn check_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
-    let (mut cursor, mut has_trusted_headers) = (Cursor::new(records), false);
+    let (mut cursor, mut has_trusted_headers, mut least_delta) = (Cursor::new(records), false, 0);
     for index in 0..header.record_count {
-        has_trusted_headers |=
-            check_record(header, index, &mut cursor).map_err(|problem| BatchError::Record { index, problem })?;
+        has_trusted_headers |= check_record(header, index, &mut least_delta, &mut cursor)
+            .map_err(|problem| BatchError::Record { index, problem })?;
     }
     match cursor.remaining() {
         0 => Ok(has_trusted_headers),
@@ -214,12 +222,20 @@ fn check_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchErro
     }
 }
 
-/// Returns whether the record has a trusted header.
+/// Returns whether the record has a trusted header. Offset deltas ascend from `least_delta` and leave room for the later
+/// records, so in a batch that is not compacted each is the index of its record.
 #[inline]
-pub(super) fn check_record(header: &BatchHeader, index: u32, cursor: &mut Cursor<'_>) -> Result<bool, RecordProblem> {
+pub(super) fn check_record(
+    header: &BatchHeader,
+    index: u32,
+    least_delta: &mut u32,
+    cursor: &mut Cursor<'_>,
+) -> Result<bool, RecordProblem> {
     let record = RawRecord::take(cursor)?;
-    if u32::try_from(record.offset_delta) != Ok(index) {
-        return Err(RecordProblem::OffsetDelta { offset_delta: record.offset_delta });
+    let greatest_delta = header.last_offset_delta.saturating_sub(header.record_count - 1 - index);
+    match u32::try_from(record.offset_delta) {
+        Ok(delta) if (*least_delta..=greatest_delta).contains(&delta) => *least_delta = delta + 1,
+        _ => return Err(RecordProblem::OffsetDelta { offset_delta: record.offset_delta }),
     }
     if header.base_timestamp.as_ms().checked_add(record.timestamp_delta).is_none() {
         return Err(RecordProblem::Timestamp);

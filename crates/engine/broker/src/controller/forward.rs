@@ -43,7 +43,7 @@ impl ControllerHandle {
 
     /// Returns whether the image here includes everything that was committed before the call. Returns `false` also when
     /// that was not confirmed in time.
-    pub(crate) async fn has_newest_image(&self, timeout: Duration) -> bool {
+    pub async fn has_newest_image(&self, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.confirm_image()).await.unwrap_or(false)
     }
 

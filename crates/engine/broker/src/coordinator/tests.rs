@@ -231,6 +231,7 @@ async fn topics_that_go_take_their_offsets_along() {
         partitions: Vec::new(),
         settings: highwater_metadata::TopicSettings::default(),
         origin: None,
+        mirrored: None,
         creator: None,
     };
     let mut image = MetadataImage::default();

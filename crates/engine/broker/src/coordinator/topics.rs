@@ -68,6 +68,7 @@ mod tests {
             partitions: Vec::new(),
             settings: TopicSettings::default(),
             origin: None,
+            mirrored: None,
             creator: None,
         };
         let mut image = MetadataImage::default();

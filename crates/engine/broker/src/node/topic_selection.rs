@@ -50,7 +50,17 @@ mod tests {
         for number in 1..=2_500 {
             let name = TopicName::new(&format!("t{number}")).unwrap();
             let (created_at, partitions, settings, origin, creator) = Default::default();
-            let topic = Topic { id: id(number), name, created_at, replicas: 1, partitions, settings, origin, creator };
+            let topic = Topic {
+                mirrored: None,
+                id: id(number),
+                name,
+                created_at,
+                replicas: 1,
+                partitions,
+                settings,
+                origin,
+                creator,
+            };
             image.replay_entry(LogIndex::new(number as u64), &[MetadataRecord::TopicCreated(topic)]);
             assert_eq!([select(&image), select(&image)], [(number, 1), (number, 0)]);
         }

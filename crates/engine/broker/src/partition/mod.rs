@@ -16,6 +16,7 @@ mod decode_batches;
 mod deletions;
 mod erased;
 mod error;
+mod following;
 mod future_timestamps;
 mod gaps;
 mod handle;

@@ -1,4 +1,5 @@
-//! Proposes the rare entries that come from neither producers nor queues: deletions, and changes of the catalog.
+//! Proposes the rare entries that come from neither producers nor queues: deletions, changes of the catalog, and the
+//! queues of a standby.
 
 use std::sync::Arc;
 

@@ -67,20 +67,21 @@ pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset
     Ok((index, state.encode()))
 }
 
-/// Ends the leases, and the messages whose records are lost. A retry or a redrive of one could never be delivered.
 fn without(stored: &QueuesImage, lost: OffsetRange) -> QueuesImage {
     let mut queues = stored.clone();
-    for (group, queue) in stored.queues() {
+    endings(stored, lost).for_each(|record| queues.replay(&record));
+    queues
+}
+
+/// Returns the records that end the leases, and the messages whose records are lost. A retry or a redrive of one could never
+/// be delivered.
+pub(super) fn endings(queues: &QueuesImage, lost: OffsetRange) -> impl Iterator<Item = QueueRecord> {
+    queues.queues().flat_map(move |(group, queue)| {
         let ranges =
             queue.unfinished_in_log(lost.end).map(|range| range.intersection(lost)).filter(|range| !range.is_empty());
-        for change in [
-            Change::Dropped { cause: DropCause::Absent, ranges: ranges.collect() },
-            Change::HandedOver { handover: None },
-        ] {
-            queues.replay(&QueueRecord { group: group.clone(), change });
-        }
-    }
-    queues
+        let dropped = Change::Dropped { cause: DropCause::Absent, ranges: ranges.collect() };
+        [dropped, Change::HandedOver { handover: None }].map(|change| QueueRecord { group: group.clone(), change })
+    })
 }
 
 #[cfg(test)]

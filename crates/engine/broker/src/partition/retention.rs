@@ -115,7 +115,9 @@ impl PartitionHandle {
         let frees_disk = self.reader.catalog().end().is_none_or(passes);
         // A queue group that nobody works on must not stop the node's other topics.
         let is_full = frees_disk && self.check_disk().is_err();
-        if self.leadership().serves_writes {
+        // The source of a standby does this for its queues.
+        let follows = self.source_end().is_some();
+        if self.leadership().serves_writes && !follows {
             let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
             // Copies of dead letters take twice their size, in the log and in the checkpoint, which a full disk cannot spare.
             // The finished messages around them are freed without that.
@@ -134,7 +136,7 @@ impl PartitionHandle {
         let done = self.queues.done_below(queues).map(|done| done.min(needed_from.unwrap_or(done)));
         if is_stream {
             let below = by_policy.as_ref().map(offset_of).max(done);
-            if let Err(error) = Box::pin(self.erase_for_retention(below, queues)).await {
+            if !follows && let Err(error) = Box::pin(self.erase_for_retention(below, queues)).await {
                 self.log_retry(&error, "could not yet erase the entries that retention removes; retrying");
             }
             return all_below(self.reader.deleted_below.get());

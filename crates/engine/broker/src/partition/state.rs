@@ -31,7 +31,7 @@ use highwater_groups::transaction::Transaction;
 use highwater_storage::{Entry, EntryKind};
 use highwater_tier::Catalog;
 use highwater_types::OffsetRange;
-use highwater_types::batch::{BatchHeader, Marker};
+use highwater_types::batch::{BatchHeader, Marker, has_counted_holes};
 use highwater_types::{Offset, wire};
 
 use super::deletions::{self, DeletedBelow};
@@ -220,12 +220,15 @@ impl GroupState for PartitionState {
                 self.producers.lock().apply(entry.base_offset, &header);
                 let crc = (!header.is_compacted()).then_some(header.crc);
                 self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
-                self.transactions.lock().add_batch(OffsetRange::new(entry.base_offset, entry.next_offset()), &header);
+                let offsets = OffsetRange::new(entry.base_offset, entry.next_offset());
+                match has_counted_holes(&header, &entry.payload) {
+                    true => self.transactions.lock().add_sparse(offsets, header.record_count),
+                    false => self.transactions.lock().add_batch(offsets, &header),
+                }
                 if header.is_gap() {
-                    let gap = OffsetRange::new(entry.base_offset, entry.next_offset());
-                    tracing::warn!(partition = self.name, missing_from = %gap.start, continues_at = %gap.end,
-                        "acknowledged records may be missing after a power loss, a recovery or a restore");
-                    self.gaps.lock().add(gap);
+                    tracing::warn!(partition = self.name, missing_from = %offsets.start, continues_at = %offsets.end,
+                        "acknowledged records may be missing after a power loss, a recovery, a restore or a failover");
+                    self.gaps.lock().add(offsets);
                 } else if header.is_control {
                     let unknown = || fails("unknown format of a marker; upgrade highwater".to_owned());
                     let marker = Marker::read(&entry.payload).ok_or_else(unknown)?;

@@ -15,7 +15,7 @@ const REACH_OFFSETS_MAX: u64 = 100_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// The markers, and the records of aborted transactions.
+    /// The markers, the records of aborted transactions, and the offsets that a mirror has skipped.
     ended: Holes,
     open: BTreeMap<ProducerId, Open>,
     /// No committed record has this offset or a later one; `None` if the last batch has one.
@@ -56,6 +56,16 @@ impl Tally {
             }
         }
         self.empty_from.get_or_insert(offsets.start);
+    }
+
+    /// Notes a batch of a mirror that has fewer records than offsets.
+    pub(super) fn add_sparse(&mut self, offsets: OffsetRange, records: u32) {
+        self.ended.add_sparse(offsets, records.into());
+        self.empty_from = (records == 0).then(|| self.empty_from.unwrap_or(offsets.start));
+    }
+
+    pub(super) const fn has_holes(&self) -> bool {
+        !self.ended.is_empty()
     }
 
     /// Notes the marker at `offset`, and the first offset of the transaction that it ends, if one was open.

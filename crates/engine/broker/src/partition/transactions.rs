@@ -63,6 +63,11 @@ impl Transactions {
         self.tally.add(offsets, header, open.map(|(_, first_offset)| *first_offset));
     }
 
+    /// Notes a batch of a mirror that has fewer records than offsets.
+    pub(super) fn add_sparse(&mut self, offsets: OffsetRange, records: u32) {
+        self.tally.add_sparse(offsets, records);
+    }
+
     pub(super) fn end(&mut self, marker: Marker, offset: Offset) {
         self.tally.end(marker, offset, self.open.get(&marker.producer).map(|(_, first_offset)| *first_offset));
         if let Some((_, first_offset)) = self.open.remove(&marker.producer).filter(|_| !marker.is_commit) {
@@ -109,7 +114,7 @@ impl Transactions {
 
     /// Returns whether the partition ever had a transaction.
     pub(super) fn is_used(&self) -> bool {
-        !self.open.is_empty() || !self.ended.is_empty()
+        !self.open.is_empty() || !self.ended.is_empty() || self.tally.has_holes()
     }
 
     /// Returns the aborted transaction to which a batch or a marker belongs.

@@ -36,7 +36,7 @@ use highwater_storage::log::APPEND_BYTES_MAX;
 use highwater_storage::{EntryKind, Log, framed_bytes};
 use highwater_types::batch::ValidBatch;
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::{ProducerId, Term};
+use highwater_types::{Offset, ProducerId, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -100,6 +100,8 @@ pub struct Conditions {
     pub room: Room,
     /// The only term in which it may be stored, because its sender has judged it by the log of that term.
     pub term: Option<Term>,
+    /// The only offset at which it may be stored, because it is the copy of a batch with that offset.
+    pub at: Option<Offset>,
 }
 
 /// The first sequence that the partition accepts from an idempotent producer that it does not know.
@@ -138,6 +140,8 @@ pub(super) struct Writer {
     in_flight_keys: HashMap<Digest, (IdempotencyKey, u64)>,
     /// The same for the beginnings and markers of transactions.
     in_flight_transactions: HashMap<ProducerId, (Newest, u64)>,
+    /// The offset behind the batches in flight, if all of them have named their own.
+    in_flight_end: Option<Offset>,
     retries: Retries,
     /// The term in which this replica leads, and when it began.
     serves_since: Option<(Term, Instant)>,
@@ -198,6 +202,7 @@ impl Writer {
             in_flight_producers: InFlightProducers::default(),
             in_flight_keys: HashMap::new(),
             in_flight_transactions: HashMap::new(),
+            in_flight_end: None,
             retries: Retries::default(),
             serves_since: None,
             refused_at: None,
@@ -261,6 +266,7 @@ impl Writer {
             for append in taken {
                 let is_late = append.conditions.term.is_some_and(|term| term != led.term);
                 let refusal = refusals.apply_to(&append).or(is_late.then_some(AppendError::NotLeader { leader: None }));
+                let refusal = refusal.or_else(|| self.check_place(append.conditions.at, accepted.is_empty()));
                 if let Some(append) = self.judge(&producers, *append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }
@@ -303,6 +309,7 @@ impl Writer {
             self.in_flight_producers.clear();
             self.in_flight_keys.clear();
             self.in_flight_transactions.clear();
+            self.in_flight_end = None;
             self.guard = ProposalGuard::default();
         }
         self.led = led;
@@ -354,7 +361,8 @@ impl Writer {
 
     /// Notes a batch as in flight, and adds its entries to those that are to be proposed.
     fn accept(&mut self, producers: &Producers, append: Append, accepted: &mut Vec<Accepted>) {
-        let Append { batch, reply, on_append, conditions: Conditions { key, transaction, .. } } = append;
+        let Append { batch, reply, on_append, conditions: Conditions { key, transaction, at, .. } } = append;
+        self.in_flight_end = at.map(|at| at.saturating_add(u64::from(batch.header().last_offset_delta) + 1));
         accepted.extend(transaction.and_then(|transaction| self.accept_beginning(&transaction)));
         accepted.extend(key.map(|key| self.accept_key(key, batch.header().crc)));
         let (stamped, number) = (Stamped::of(batch.header()), self.pending.accept(reply));

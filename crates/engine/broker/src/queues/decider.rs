@@ -107,10 +107,16 @@ impl Refusable for Request {
     }
 
     fn refuse(self, refusal: Refusal) {
+        self.fail(refusal.into());
+    }
+}
+
+impl Request {
+    pub(super) fn fail(self, error: QueueError) {
         match self {
-            Self::Group(_, request) => request.refuse(refusal.into()),
-            Self::Create { reply, .. } => drop(reply.send(Err(refusal.into()))),
-            Self::Amend(_, reply) => drop(reply.send(Err(refusal.into()))),
+            Self::Group(_, request) => request.refuse(error),
+            Self::Create { reply, .. } => drop(reply.send(Err(error))),
+            Self::Amend(_, reply) => drop(reply.send(Err(error))),
             Self::Trimmed | Self::PrepareHandover(_) | Self::HandOver(_) => {}
         }
     }
@@ -148,6 +154,8 @@ pub(crate) struct State {
     pub(super) amendments: Option<Box<Amendments>>,
     /// The end of the log when the term began.
     first_log_end: Offset,
+    /// True if the queues followed those of another cluster at the last look.
+    was_following: bool,
     /// The recipient of the news that the leases are recorded, until they are proposed.
     handover_due: Option<oneshot::Sender<()>>,
     /// Resolves when the planned change of leader has failed.
@@ -183,6 +191,9 @@ impl Decider for QueueGroups {
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
+        if self.is_following(state) {
+            return self.answer_for_standby(request);
+        }
         match request {
             Request::Group(group, request) => self.decide_for(state, batch, group, request),
             Request::Create { group, config, start, reply } => {
@@ -303,7 +314,7 @@ impl Decider for QueueGroups {
 
     /// Wakes waiting workers, reads the log ahead, and runs the inspections for which enough is read.
     fn advance(&mut self, state: &mut State) {
-        if self.image.lock().queues().len() == 0 {
+        if self.is_following(state) || self.image.lock().queues().len() == 0 {
             return;
         }
         let (context, now, image) = (self.context(), self.time.clock.instant(), self.image.lock());
@@ -446,7 +457,17 @@ impl QueueGroups {
         record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })
     }
 
-    fn context(&self) -> Context {
+    /// Returns whether the queues follow those of another cluster. They then change without this task, which keeps no leases.
+    fn is_following(&self, state: &mut State) -> bool {
+        let is_following = self.image.lock().source_end().is_some();
+        if is_following || state.was_following {
+            *state =
+                State { first_log_end: self.reader.last_stable(), was_following: is_following, ..State::default() };
+        }
+        is_following
+    }
+
+    pub(super) fn context(&self) -> Context {
         Context { now: self.time.moment(), wall: self.time.clock.now(), log_end: self.reader.last_stable() }
     }
 
@@ -458,7 +479,7 @@ impl QueueGroups {
         }
     }
 
-    fn nonce(&self) -> Nonce {
+    pub(super) fn nonce(&self) -> Nonce {
         // Combines both halves, because each has fixed bits that mark the kind of id.
         let (high, low) = self.time.clock.unique_id().as_u64_pair();
         Nonce::new(high ^ low)

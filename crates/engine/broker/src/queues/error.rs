@@ -32,6 +32,11 @@ pub enum QueueError {
     /// The partition has no queue group of this name.
     #[error("this topic has no queue group '{group}'; create it with 'highwater queue set', or start a worker")]
     UnknownGroup { group: GroupId },
+    /// The queues are copies of those of another cluster. The request was not carried out.
+    #[error(
+        "this cluster is a standby, so its queues deliver and change nothing; use its source, or run 'highwater mirror failover'"
+    )]
+    Standby,
     /// A setting is out of range. The request was not carried out.
     #[error("{reason}")]
     Config {
@@ -60,6 +65,7 @@ impl QueueError {
             Self::DiskFull { .. } => ErrorCode::DiskFull,
             Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
+            Self::Standby => ErrorCode::InvalidRequest,
             Self::Config { .. } => ErrorCode::InvalidConfig,
             Self::TooManyGroups { .. } => ErrorCode::GroupLimit,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,

@@ -26,6 +26,8 @@ impl Record for QueueRecord {
             Change::Failed { attempt, .. } => HEAD + attempt.reason.as_str().len(),
             Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),
             Change::Erased { erasure } => HEAD + erasure.ranges.len() * 8,
+            // A standby commits these itself, in entries of their own.
+            Change::Following { .. } | Change::Adopted { .. } | Change::EntriesAdopted { .. } => 0,
             Change::Noted { notes } => {
                 notes.iter().map(|(key, value)| 8 + key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
             }

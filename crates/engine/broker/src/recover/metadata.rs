@@ -70,6 +70,7 @@ impl StoppedNode {
                 let (created_at, partitions) = (self.options.now, assigned_from(0));
                 records.push(MetadataRecord::TopicCreated(Topic {
                     origin: None,
+                    mirrored: None,
                     creator: None,
                     id,
                     name,

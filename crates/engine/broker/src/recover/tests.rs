@@ -47,6 +47,7 @@ fn disk_with(nodes: &[u64], entries: Entries) -> SimDisk {
         partitions,
         settings: TopicSettings::default(),
         origin: None,
+        mirrored: None,
         creator: None,
     };
     let mut records = vec![MetadataRecord::ClusterFormed { cluster }, MetadataRecord::TopicCreated(topic)];

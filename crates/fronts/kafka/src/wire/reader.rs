@@ -69,6 +69,11 @@ impl Reader {
         Self { omitted: omitted.into(), ..self }
     }
 
+    /// Sets another limit on the elements, for the answer of a broker.
+    pub(crate) fn with_elements_max(self, elements_left: usize) -> Self {
+        Self { elements_left, ..self }
+    }
+
     /// Changes the encoding for the rest of the request.
     pub(crate) fn flexible(self, is_flexible: bool) -> Self {
         Self { is_flexible, ..self }

@@ -140,6 +140,10 @@ impl Writer {
         }
     }
 
+    pub(crate) fn null_array(&mut self) {
+        self.length_of_many(None);
+    }
+
     /// Writes an empty array.
     pub(crate) fn empty_array(&mut self) {
         self.length_of_many(Some(0));

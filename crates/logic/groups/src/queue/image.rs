@@ -13,6 +13,7 @@
 //! - No offset is both done and has an entry.
 //! - A cloned image never changes: queues are behind `Arc`s and are copied on the first write.
 
+mod adoption;
 mod copies;
 mod counts;
 mod delays;
@@ -253,7 +254,10 @@ impl Queue {
             Change::Delayed { spans } => spans.iter().for_each(|(start, span)| self.note_delay(*start, *span)),
             Change::Copied { target, ranges } => self.note_copies(*target, ranges),
             Change::Marked { mark, rewinds } => self.move_to(*mark, *rewinds),
+            Change::Adopted { outline } => self.adopt(outline),
+            Change::EntriesAdopted { entries } => self.adopt_entries(entries),
             Change::ResultKept { .. }
+            | Change::Following { .. }
             | Change::AckedIn { .. }
             | Change::Erased { .. }
             | Change::Noted { .. }
@@ -336,6 +340,7 @@ pub struct QueuesImage {
     acked_in: BTreeMap<TransactionalId, Transaction>,
     erased: Arc<Erased>,
     notes: Notes,
+    source_end: Option<Offset>,
 }
 
 impl QueuesImage {
@@ -412,6 +417,10 @@ impl QueuesImage {
             }
             Change::Erased { erasure } => Arc::make_mut(&mut self.erased).apply(erasure),
             Change::Noted { notes } => self.notes.apply(notes),
+            Change::Following { source_end } => self.source_end = *source_end,
+            Change::Adopted { outline } => {
+                Arc::make_mut(self.queues.entry(record.group.clone()).or_default()).adopt(outline);
+            }
             Change::AckedIn { transaction } => drop(self.acked_in.insert(transaction.id.clone(), transaction.clone())),
             Change::ResultKept { offset, result, at } if self.queues.contains_key(&record.group) => {
                 Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);

@@ -15,11 +15,11 @@ use bytes::Bytes;
 use highwater_types::{Offset, OffsetRange, Timestamp, codes, message, oneof, wire};
 
 use super::config::QueueConfig;
-use super::entry::{Attempt, DeathCause, DropCause};
+use super::entry::{Attempt, DeathCause, DropCause, Entry};
 use super::erased::Erasure;
 use super::handover::Handover;
 use super::ids::Reason;
-use super::image::{DelayedSpan, Mark};
+use super::image::{DelayedSpan, Mark, Queue};
 use super::notes::Note;
 use super::priorities::PriorityIndex;
 use super::ranges::columns;
@@ -148,6 +148,13 @@ pub enum Change {
     Erased { erasure: Erasure },
     /// Notes of the partition are written or removed. Needs feature level 18.
     Noted { notes: Vec<Note> },
+    /// The queues follow those of another cluster, whose log had this end; `None` releases them. Needs feature level 19, as
+    /// do the next two.
+    Following { source_end: Option<Offset> },
+    /// The queue is like this one, except that it keeps the entries and records of its unfinished messages.
+    Adopted { outline: Box<Queue> },
+    /// Unfinished messages have these entries, or none.
+    EntriesAdopted { entries: Vec<(Offset, Option<Entry>)> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -175,6 +182,9 @@ oneof! {
         Marked { mark = 1, rewinds = 2 } = 21,
         Erased { erasure = 1 } = 22,
         Noted { notes = 1 } = 23,
+        Following { source_end = 1 } = 24,
+        Adopted { outline = 1 } = 25,
+        EntriesAdopted { entries = 1 } = 26,
     }
 }
 
@@ -296,6 +306,10 @@ impl fmt::Display for QueueRecord {
             Change::Marked { mark, rewinds } => write!(f, "marked group={group} id={} rewinds={rewinds}", mark.id),
             Change::Erased { erasure } => write!(f, "erased below={}{}", erasure.below, Words(&erasure.ranges)),
             Change::Noted { notes } => write!(f, "noted notes={}", notes.len()),
+            Change::Following { source_end: Some(end) } => write!(f, "following source_end={end}"),
+            Change::Following { source_end: None } => write!(f, "released"),
+            Change::Adopted { outline } => write!(f, "adopted start={}", outline.start()),
+            Change::EntriesAdopted { entries } => write!(f, "entries-adopted entries={}", entries.len()),
             Change::Deleted => write!(f, "deleted group={group}"),
         }
     }

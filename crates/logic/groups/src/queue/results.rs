@@ -55,6 +55,17 @@ impl Results {
         self.insert(key, acked_at.plus_ms(result.keep_ms), result);
     }
 
+    /// Returns the results that others lack, each with the time of its ack.
+    pub(super) fn beyond<'a>(
+        &'a self,
+        others: &'a Self,
+    ) -> impl Iterator<Item = (&'a Key, &'a MessageResult, Timestamp)> {
+        let missing = self.by_message.iter().filter(|(key, kept)| others.by_message.get(key) != Some(kept));
+        missing.map(|(key, (expires_at, result))| {
+            (key, result, Timestamp::from_ms(expires_at.as_ms().saturating_sub_unsigned(result.keep_ms)))
+        })
+    }
+
     pub(super) fn remove_group(&mut self, group: &GroupId) {
         let keys: Vec<Key> = self.by_message.keys().filter(|(of, _)| of == group).cloned().collect();
         keys.iter().for_each(|key| self.remove(key));

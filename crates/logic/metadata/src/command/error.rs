@@ -227,6 +227,10 @@ pub enum CommandError {
     UnfitForStream { name: TopicName, reason: &'static str },
     #[error("the webhook {name:?} is invalid: {reason}")]
     InvalidWebhook { name: String, reason: &'static str },
+    #[error("mirror '{name}': {reason}")]
+    Mirror { name: String, reason: String },
+    #[error("there is no mirror '{name}'; 'highwater mirror status' lists them")]
+    UnknownMirror { name: String },
     #[error("there is no webhook '{name}'")]
     UnknownWebhook { name: String },
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
@@ -269,7 +273,7 @@ impl CommandError {
         match self {
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
-            Self::NotRestorable { .. } => ErrorCode::UnknownResource,
+            Self::NotRestorable { .. } | Self::UnknownMirror { .. } => ErrorCode::UnknownResource,
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
             Self::Setting(_) | Self::GroupSetting(_) => ErrorCode::InvalidConfig,
             Self::Placement(PlacementError::TooFewNodes { .. } | PlacementError::TooFewAlive { .. })

@@ -37,7 +37,7 @@ pub(super) fn remove(image: &MetadataImage, rules: &[AccessRule]) -> Result<Deci
 }
 
 /// Returns what is wrong with a rule, if anything.
-fn invalid(rule: &AccessRule) -> Option<&'static str> {
+pub(crate) fn invalid(rule: &AccessRule) -> Option<&'static str> {
     let is_text = |text: &str| !text.is_empty() && text.len() <= NAME_BYTES_MAX && !text.contains(char::is_control);
     match rule.resource {
         _ if !is_text(&rule.user) => Some("user name must be between 1 and 256 characters long"),

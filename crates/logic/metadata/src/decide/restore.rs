@@ -23,7 +23,8 @@ pub(super) fn decide(
         }
         (RemainsCommand::Restore { name, origin }, Some(Remains { topic, is_expired: false, .. })) => {
             let origin = Some(Arc::new(origin.clone()));
-            let topic = Topic { id: context.topic_id, name: name.clone(), origin, ..Topic::clone(topic) };
+            let topic =
+                Topic { id: context.topic_id, name: name.clone(), origin, mirrored: None, ..Topic::clone(topic) };
             let topic = placed(image, topic, context)?;
             let records = vec![forgotten, MetadataRecord::TopicCreated(topic.clone())];
             Ok(Decision { records, reply: Reply::Topic(Arc::new(topic)) })

@@ -52,6 +52,7 @@ pub(super) fn create(
         },
         settings,
         origin: None,
+        mirrored: None,
         creator: shares::creator(image, context),
     };
     super::streams::check(None, &topic)?;

@@ -41,6 +41,7 @@ struct Snapshot {
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
     webhooks: Vec<Webhook>,
+    mirrors: Vec<Arc<crate::mirror::Mirror>>,
     topology: Vec<Change>,
     sqs_queues: Vec<Arc<SqsQueue>>,
     signing_key: Option<Arc<SigningKey>>,
@@ -53,7 +54,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
-        group_creators = 26, signing_key = 27,
+        group_creators = 26, signing_key = 27, mirrors = 28,
     }
 }
 
@@ -88,6 +89,7 @@ impl MetadataImage {
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
             webhooks: self.webhooks().cloned().collect(),
+            mirrors: self.mirrors().cloned().collect(),
             topology: self.topology.to_changes(),
             sqs_queues: self.sqs_queues().cloned().collect(),
             signing_key: self.signing_key.clone(),
@@ -121,6 +123,7 @@ impl MetadataImage {
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),
             quotas: Arc::new(snapshot.quotas.into_iter().map(|Quota { entity, limits }| (entity, limits)).collect()),
             webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
+            mirrors: Arc::new(snapshot.mirrors.into_iter().map(|mirror| (mirror.name.clone(), mirror)).collect()),
             remains: snapshot.remains.into_iter().map(|remains| (remains.topic.id, remains)).collect(),
             groups: snapshot.groups.into_iter().collect(),
             group_creators: snapshot.group_creators.into_iter().collect(),

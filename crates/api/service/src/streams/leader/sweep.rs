@@ -19,7 +19,9 @@ impl Service {
         loop {
             sleep(INTERVAL).await;
             let image = self.router.image();
-            for topic in image.topics().filter(|topic| topic.settings.stream_name().is_some()) {
+            for topic in
+                image.topics().filter(|topic| topic.settings.stream_name().is_some() && topic.as_copy().is_none())
+            {
                 let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
                 let is_kept = replica.check_leader().is_ok() && expiry::delete(&self, &replica).await.is_ok();
                 if is_kept && (image.shared_bucket().is_some() || topic.settings.tiering().is_some()) {

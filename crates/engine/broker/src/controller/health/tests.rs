@@ -27,6 +27,7 @@ pub(super) fn image() -> MetadataImage {
         partitions: vec![Assignment::new((1..=3).map(NodeId::new).collect())],
         settings: TopicSettings::default(),
         origin: None,
+        mirrored: None,
         creator: None,
     }));
     image

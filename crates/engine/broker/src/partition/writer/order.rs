@@ -1,4 +1,4 @@
-//! Decides whether a batch of an idempotent producer arrives in its turn.
+//! Decides whether a batch of an idempotent producer or of a mirror arrives in its turn.
 //!
 //! Kafka accepts any first sequence from a producer that it does not know: the producer's records may have been deleted
 //! with the topic, or 8,192 other producers may have written since. That rule alone breaks the order when the first of
@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use highwater_types::Term;
+use highwater_types::{Offset, Term};
 
 use super::{FirstSequence, Writer};
 use crate::partition::error::AppendError;
@@ -75,6 +75,15 @@ impl Writer {
             return Err(AppendError::OutOfTurn);
         }
         if is_unknown { Ok(None) } else { Err(refused.into()) }
+    }
+
+    /// Refuses a batch that would not get the offset that it names. `is_first` says that no accepted batch waits to be
+    /// proposed.
+    pub(super) fn check_place(&self, at: Option<Offset>, is_first: bool) -> Option<AppendError> {
+        at?;
+        let end =
+            if is_first && self.in_flight.is_empty() { Some(self.log.state().log_end) } else { self.in_flight_end };
+        (end != at).then_some(AppendError::OutOfTurn)
     }
 
     /// Returns whether an earlier batch may have been refused where this writer could not see it.

@@ -9,7 +9,11 @@ use super::{Endings, Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
 use crate::queue::results;
 
-message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4, erased = 5, notes = 6 } }
+message! {
+    QueuesImage {
+        revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4, erased = 5, notes = 6, source_end = 7,
+    }
+}
 
 // Field 1 is the queue group: see `queues`.
 message! {

@@ -48,6 +48,9 @@ impl LeaseTable {
             | Change::Copied { .. }
             | Change::Erased { .. }
             | Change::Noted { .. }
+            | Change::Following { .. }
+            | Change::Adopted { .. }
+            | Change::EntriesAdopted { .. }
             | Change::Marked { rewinds: false, .. }
             | Change::Delayed { .. }
             | Change::Indexed { .. } => {}

@@ -1,0 +1,33 @@
+//! The operations of the front that connects mirrors to their sources, and answers standbys. Those of operators are in `calls`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_metadata::Access;
+use highwater_types::Operation;
+
+use super::Client;
+use crate::Result;
+use crate::mirrors::Dialer;
+
+impl Client {
+    /// Names what connects this node to the sources of mirrors. A node has one dialer, the first.
+    pub fn set_mirror_dialer(&self, dialer: Arc<dyn Dialer>) -> Result<()> {
+        // A node may start while it is cut off, when every check fails.
+        if !self.0.may(&Access::cluster(Operation::Alter)) {
+            return self.0.check("run_mirrors", &Access::cluster(Operation::Alter));
+        }
+        self.0.mirrors.dialer.get_or_init(|| dialer);
+        Ok(())
+    }
+
+    /// Tells a standby the definitions of this cluster, with the hashes of passwords, and the state of queues.
+    pub fn answer_standby(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            self.0.check("answer_standby", &Access::cluster(Operation::Alter))?;
+            self.0.check_administrator("feed a standby")?;
+            self.0.answer_standby(&request).await
+        })
+    }
+}

@@ -1,0 +1,121 @@
+//! Mirrors: live copies of the topics of another cluster, at the same offsets.
+//!
+//! ```text
+//!   source ──► copier, on the leader of each partition ──► log; on a standby also the queues
+//!          └─► follower, on the controller ──► topics, settings, rules, positions of groups; promotions
+//! ```
+//!
+//! Owns: what is copied and when, and what a mirror reports. A front speaks the protocol of the source, as the node's
+//! [`Dialer`].
+//!
+//! Never: writes to the source, stores a position beside the log, or quotes a password.
+
+mod commands;
+mod copier;
+mod findings;
+mod follower;
+mod link;
+mod metrics;
+mod source;
+mod standby;
+mod status;
+mod survey;
+mod translate;
+mod verify;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use highwater_metadata::Command;
+use highwater_metadata::mirror::{Mirror, MirrorCommand};
+pub use highwater_metadata::mirror::{SourceLogin, SourceSetting};
+use highwater_types::TopicPartition;
+
+use self::link::Link;
+pub(crate) use self::metrics::MirrorSource;
+pub use self::source::*;
+use crate::{Result, Service, locked};
+
+/// The interval at which a node looks for new mirrors.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The mirrors as this node runs them.
+#[derive(Debug, Default)]
+pub(crate) struct Mirrors {
+    /// Set when the fronts start.
+    pub(crate) dialer: OnceLock<Arc<dyn Dialer>>,
+    boards: Mutex<BTreeMap<String, Arc<Mutex<Board>>>>,
+    /// This cluster writes to it, so no mirror may take its name.
+    audit_topic: Option<String>,
+}
+
+/// What the tasks of one mirror share on a node.
+#[derive(Debug, Default)]
+struct Board {
+    link: Option<Arc<Link>>,
+    /// The partitions that this node leads.
+    partitions: BTreeMap<TopicPartition, copier::Progress>,
+    /// Set while this node is the controller.
+    report: Option<follower::Report>,
+}
+
+impl Mirrors {
+    pub(crate) fn new(audit_topic: Option<String>) -> Self {
+        Self { audit_topic, ..Self::default() }
+    }
+
+    fn board(&self, name: &str) -> Arc<Mutex<Board>> {
+        Arc::clone(locked(&self.boards).entry(name.to_owned()).or_default())
+    }
+
+    /// Returns the connections to the source of a mirror, which are new if its settings are.
+    fn link(&self, mirror: &Mirror) -> Arc<Link> {
+        let board = self.board(&mirror.name);
+        let mut board = locked(&board);
+        board.link.take_if(|link| !link.is_for(mirror));
+        Arc::clone(board.link.get_or_insert_with(|| Arc::new(Link::new(self.dialer.get().cloned(), mirror))))
+    }
+}
+
+impl Service {
+    /// Runs this node's part of each mirror.
+    pub(crate) async fn run_mirrors(self) {
+        let (mut runs, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        loop {
+            if runs.is_empty() {
+                self.router.until(|image| image.mirrors().len() > 0).await;
+            }
+            for mirror in self.router.image().mirrors().filter(|_| self.mirrors.dialer.get().is_some()) {
+                if running.insert(mirror.name.clone()) {
+                    runs.push(Box::pin(self.run_mirror(mirror.name.clone())));
+                }
+            }
+            tokio::select! {
+                biased;
+                Some(name) = runs.next() => drop(running.remove(&name)),
+                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Runs a mirror until it is removed, and returns its name.
+    async fn run_mirror(&self, name: String) -> String {
+        tokio::select! {
+            biased;
+            () = self.router.until(|image| image.mirror(&name).is_none()) => {}
+            () = copier::run(self.clone(), &name) => {}
+            () = follower::run(self, &name) => {}
+            () = follower::open_topics(self, &name) => {}
+        }
+        locked(&self.mirrors.boards).remove(&name);
+        name
+    }
+
+    async fn change_mirror(&self, name: &str, command: MirrorCommand) -> Result<()> {
+        self.controller.submit(Command::Mirror { name: name.to_owned(), command }).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,286 @@
+//! Fetches from each broker of the source, one request at a time, and stores what comes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_metadata::mirror::MirrorCommand;
+use highwater_runtime::blocking;
+use highwater_types::{Offset, Timestamp};
+use tokio::time::Instant;
+
+use super::partition::{Step, store};
+use super::{Copier, Key, TICK};
+use crate::mirrors::findings::DELETED_EARLY;
+use crate::mirrors::link::Link;
+use crate::mirrors::translate::{Cursor, Rules, Translated, translate};
+use crate::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult, Trouble};
+use crate::{ApiError, Service};
+
+const FETCH_BYTES_MAX: usize = 8 << 20;
+/// No fetch begins while so many bytes wait to be stored, so memory does not grow with the backlog.
+const STORING_BYTES_MAX: usize = 32 << 20;
+const FETCH_WAIT: Duration = Duration::from_millis(400);
+/// The longest time for which the next fetch waits for the partitions that are being stored.
+const STORE_WAIT: Duration = Duration::from_millis(200);
+/// After a small answer records are left to gather, because each fetch and each sync costs CPU time on both sides.
+const SMALL_BYTES: usize = 32 << 10;
+const GATHER_PAUSE: Duration = Duration::from_millis(25);
+
+/// The work with one broker.
+pub(super) struct Lane {
+    is_fetching: bool,
+    /// The number of its partitions that are being stored.
+    storing: usize,
+    fetched_at: Instant,
+    not_before: Instant,
+    /// True while it is asked for the queues of a standby.
+    pub(super) is_polling: bool,
+}
+
+impl Lane {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { is_fetching: false, storing: 0, fetched_at: now, not_before: now, is_polling: false }
+    }
+
+    pub(super) const fn is_in_use(&self) -> bool {
+        self.is_fetching || self.storing > 0 || self.is_polling
+    }
+
+    fn due(&self) -> Option<Instant> {
+        let stored_by = if self.storing > 0 { self.fetched_at + STORE_WAIT } else { self.fetched_at };
+        (!self.is_fetching).then(|| self.not_before.max(stored_by))
+    }
+}
+
+struct Wanted {
+    key: Key,
+    place: Place,
+    cursor: Cursor,
+    rules: Rules,
+    may_skip: bool,
+}
+
+/// What a fetch has brought for a partition.
+struct Brought {
+    /// The end of the copy before these batches.
+    at: Offset,
+    translated: Translated,
+    log_start: Offset,
+    /// `None` if the source has only told where its log begins.
+    source_end: Option<Offset>,
+}
+
+enum Setback {
+    Passing(SourceError),
+    /// The topic cannot be copied any further, for this reason.
+    Final(String),
+}
+
+impl Copier {
+    /// Starts the fetches that are due, and returns when the next one is.
+    pub(super) fn start_fetches(&mut self) -> Option<Instant> {
+        if self.storing_bytes >= STORING_BYTES_MAX {
+            return None;
+        }
+        let (now, paced_until) = (self.now(), self.paced_until);
+        let due = |lane: &Lane| lane.due().map(|due| due.max(paced_until));
+        let mut ready: Vec<_> = self
+            .lanes
+            .iter()
+            .filter(|(_, lane)| due(lane).is_some_and(|due| due <= now))
+            .map(|(address, lane)| (lane.fetched_at, address.clone()))
+            .collect();
+        ready.sort();
+        ready.into_iter().for_each(|(_, address)| self.start_fetch(address));
+        self.lanes.values().filter_map(due).min()
+    }
+
+    fn start_fetch(&mut self, address: String) {
+        let (now, time, mut wanted) = (self.now(), self.service.clock.now(), Vec::new());
+        for (id, part) in self.parts.iter_mut().filter(|(_, part)| part.stage.copies()) {
+            if let Some((_, place)) = part.route.as_ref().filter(|(leader, _)| *leader == address)
+                && let Step::Idle(cursor) = &mut part.step
+            {
+                let (cursor, key) = (std::mem::take(&mut **cursor), (*id, part.number));
+                let is_excused = part.topic.mirrored.as_ref().is_some_and(|copy| time < copy.skips_until);
+                let may_skip = part.terms.may_skip || is_excused || cursor.next == Offset::ZERO;
+                wanted.push((
+                    part.served,
+                    Wanted { key, place: place.clone(), cursor, rules: part.terms.rules, may_skip },
+                ));
+                part.step = Step::Fetching;
+            }
+        }
+        let Some(lane) = self.lanes.get_mut(&address) else { return };
+        if wanted.is_empty() {
+            lane.not_before = now + if lane.storing > 0 { GATHER_PAUSE } else { TICK };
+            return;
+        }
+        lane.is_fetching = true;
+        wanted.sort_by_key(|(served, _)| *served);
+        let of_rate = usize::try_from(self.rate / 4).unwrap_or(usize::MAX).clamp(1, FETCH_BYTES_MAX);
+        let bytes = if self.rate == 0 { FETCH_BYTES_MAX } else { of_rate };
+        let limits = FetchLimits { bytes, wait: if lane.storing > 0 { GATHER_PAUSE } else { FETCH_WAIT } };
+        let (link, wanted) = (self.service.mirrors.link(&self.mirror), wanted.into_iter().map(|it| it.1).collect());
+        let fetched = fetch(self.service.clone(), link, address.clone(), wanted, limits);
+        self.start(fetched, move |copier, (bytes, at, results)| {
+            copier.pace(&address, bytes);
+            results.into_iter().for_each(|(key, result)| copier.take(&address, key, at, result));
+        });
+    }
+
+    fn pace(&mut self, address: &str, bytes: usize) {
+        let now = self.now();
+        if let Some(micros) = (bytes as u64).saturating_mul(1_000_000).checked_div(self.rate) {
+            self.paced_until =
+                self.paced_until.max(now.checked_sub(STORE_WAIT).unwrap_or(now)) + Duration::from_micros(micros);
+        }
+        if let Some(lane) = self.lanes.get_mut(address) {
+            let pause = if bytes < SMALL_BYTES { GATHER_PAUSE } else { Duration::ZERO };
+            (lane.is_fetching, lane.fetched_at, lane.not_before) = (false, now, now + pause);
+        }
+    }
+
+    fn take(&mut self, address: &str, key: Key, at: Timestamp, result: Result<Brought, Setback>) {
+        let Some(part) = self.part(key) else { return };
+        match result {
+            _ if !part.stage.copies() => part.step = Step::Unprepared,
+            Ok(brought) => self.start_store(address.to_owned(), key, at, brought),
+            Err(Setback::Passing(error)) => self.set_back(key, error),
+            Err(Setback::Final(reason)) => {
+                part.step = Step::Busy;
+                let reason = format!("in partition {}, {reason}", key.0.partition);
+                let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone() };
+                let (service, name) = (self.service.clone(), self.mirror.name.clone());
+                // If this is lost, the next attempt finds the same reason.
+                let reported = async move { service.change_mirror(&name, command).await };
+                self.start(reported, move |copier, _| copier.set_back(key, Trouble::Invalid.with(reason)));
+            }
+        }
+    }
+
+    fn start_store(&mut self, address: String, key: Key, fetched_at: Timestamp, brought: Brought) {
+        let Brought { at, translated: Translated { batches, cursor, has_removed }, log_start, source_end } = brought;
+        let may_lack_tombstones = has_removed && at > Offset::ZERO && self.is_too_late_for_tombstones(key, fetched_at);
+        let (is_standby, served) = (self.mirror.is_standby, self.counter + 1);
+        let Some(part) = self.part(key) else { return };
+        // The queues of a standby must have their copies of old messages first, so its start follows with them.
+        let start = Some(log_start.min(cursor.next)).filter(|_| part.terms.follows_start && !is_standby);
+        let start = start.filter(|start| *start > part.handle.watermarks().log_start);
+        let (handle, term, is_empty) = (part.handle.clone(), part.term, batches.is_empty());
+        let finish = move |copier: &mut Self| {
+            let Some(part) = copier.part(key) else { return };
+            let (copied, is_checked) = (cursor.next, cursor.from >= cursor.next);
+            part.step = Step::Idle(Box::new(cursor));
+            if let Some(end) = source_end.filter(|end| is_checked && *end >= copied) {
+                copier.note(key.0, |progress| progress.advance(copied, end, fetched_at));
+            }
+        };
+        if is_empty && start.is_none() {
+            return finish(self);
+        }
+        (part.step, part.served) = (Step::Busy, served);
+        let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
+        (self.counter, self.storing_bytes) = (served, self.storing_bytes + bytes);
+        self.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing += 1);
+        let (service, name) = (self.service.clone(), self.mirror.name.clone());
+        let stored = async move {
+            if may_lack_tombstones {
+                service.change_mirror(&name, MirrorCommand::NoteMissedTombstones { topic: key.0.topic }).await?;
+            }
+            store(&service, &handle, term, at, batches).await?;
+            if let Some(start) = start {
+                handle.delete_below(start).await.map_err(ApiError::from)?;
+            }
+            Ok(())
+        };
+        self.start(stored, move |copier, result: SourceResult<()>| {
+            copier.storing_bytes -= bytes;
+            copier.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing -= 1);
+            match result {
+                Ok(()) => finish(copier),
+                Err(error) => copier.set_back(key, error),
+            }
+        });
+    }
+
+    /// Returns whether the source can have removed a tombstone whose earlier record is in the copy. That tombstone was
+    /// written after the copy was last complete, and has outlived that record at the source for its whole time.
+    fn is_too_late_for_tombstones(&mut self, key: Key, now: Timestamp) -> bool {
+        let complete_at = crate::locked(&self.board).partitions.get(&key.0).and_then(|progress| progress.records_at);
+        self.part(key).is_some_and(|part| {
+            let since = complete_at.unwrap_or_default().max(part.topic.created_at);
+            let is_news =
+                part.topic.mirrored.as_ref().is_some_and(|it| !it.may_lack_tombstones && now >= it.skips_until);
+            is_news && part.terms.tombstone_ms.is_some_and(|kept_ms| now.ms_since(since) >= kept_ms)
+        })
+    }
+}
+
+/// Fetches and checks batches. Returns their size, the time of the answer, and the result of each partition.
+async fn fetch(
+    service: Service,
+    link: Arc<Link>,
+    address: String,
+    wanted: Vec<Wanted>,
+    limits: FetchLimits,
+) -> (usize, Timestamp, Vec<(Key, Result<Brought, Setback>)>) {
+    let (keys, from): (Vec<_>, Vec<_>) = wanted.iter().map(|it| (it.key, (it.place.clone(), it.cursor.from))).unzip();
+    let answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await;
+    let (mut answers, now) = (answer.unwrap_or_else(|error| vec![Err(error); keys.len()]), service.clock.now());
+    answers.resize(keys.len(), Err(Trouble::Invalid.with("the answer lacks the partition")));
+    let bytes = answers.iter().flatten().map(|fetched| fetched.batches.len()).sum();
+    let is_outside = |answer: &SourceResult<Fetched>| answer.as_ref().is_err_and(|it| it.kind == Trouble::OutOfRange);
+    let outside = from.into_iter().zip(&answers).filter(|(_, answer)| is_outside(answer));
+    let outside: Vec<_> = outside.map(|((place, _), _)| Ok((address.clone(), place))).collect();
+    let (starts, ends) = (link.offsets(Bound::Start, &outside).await, link.offsets(Bound::End, &outside).await);
+    let convert = move || {
+        let mut ranges = starts.into_iter().zip(ends);
+        let result = |(wanted, answer): (Wanted, SourceResult<Fetched>)| match (answer, wanted) {
+            (Ok(fetched), Wanted { cursor, rules, .. }) => {
+                let (at, log_start, source_end) = (cursor.next, fetched.log_start, Some(fetched.high_watermark));
+                let translated = translate(cursor, &fetched, rules, now).map_err(Setback::Final)?;
+                Ok(Brought { at, translated, log_start, source_end })
+            }
+            (Err(error), wanted) => match (error.kind == Trouble::OutOfRange).then(|| ranges.next()).flatten() {
+                Some((Ok(start), Ok(end))) => move_into_range(wanted, start, end).ok_or(Setback::Passing(error))?,
+                _ => Err(Setback::Passing(error)),
+            },
+        };
+        wanted.into_iter().zip(answers).map(result).collect::<Vec<_>>()
+    };
+    let results = match bytes {
+        0 => convert(),
+        _ => {
+            let _place = service.intake.place(None).await;
+            let interrupted = || Err(Setback::Passing(ApiError::shutting_down().into()));
+            blocking(convert).await.unwrap_or_else(|_| keys.iter().map(|_| interrupted()).collect())
+        }
+    };
+    (bytes, now, keys.into_iter().zip(results).collect())
+}
+
+/// Decides about a cursor that lay outside the partition of the source; `None` if it no longer does.
+fn move_into_range(
+    Wanted { cursor, may_skip, .. }: Wanted,
+    start: Offset,
+    end: Offset,
+) -> Option<Result<Brought, Setback>> {
+    let next = cursor.next;
+    let reason = if next > end {
+        format!(
+            "the source ends at offset {end}, and the copy at {next}; the source has lost records, as after an unclean election"
+        )
+    } else if next < start && !may_skip {
+        format!("the source has deleted the offsets {next} to {} {DELETED_EARLY}", start.saturating_sub(1))
+    } else {
+        let translated = Translated { cursor: Cursor { from: start, check: None, ..cursor }, ..Translated::default() };
+        return (cursor.from < start).then_some(Ok(Brought {
+            at: next,
+            translated,
+            log_start: Offset::ZERO,
+            source_end: None,
+        }));
+    };
+    Some(Err(Setback::Final(reason)))
+}

@@ -1,0 +1,257 @@
+//! One partition of a copier: its state, and how its copy begins, grows and ends.
+
+use std::sync::Arc;
+
+use highwater_broker::partition::{Acks, Conditions, PartitionHandle};
+use highwater_groups::queue::QueuesImage;
+use highwater_metadata::Topic;
+use highwater_metadata::mirror::{CopyEnd, Stage};
+use highwater_types::batch::ValidBatch;
+use highwater_types::{Offset, OffsetRange, Term, Timestamp, TopicPartition};
+use tokio::time::Instant;
+
+use super::Copier;
+use crate::mirrors::translate::{Cursor, Rules};
+use crate::mirrors::{Place, SourceError, SourceResult, Trouble};
+use crate::{ApiError, Budget, Service};
+
+pub(super) struct Part {
+    pub(super) handle: PartitionHandle,
+    pub(super) term: Term,
+    pub(super) topic: Arc<Topic>,
+    pub(super) stage: Stage,
+    pub(super) terms: Terms,
+    /// See [`Key`](super::Key).
+    pub(super) number: u64,
+    pub(super) step: Step,
+    pub(super) retry_at: Instant,
+    /// The address of its leader at the source.
+    pub(super) route: Option<(String, Place)>,
+    /// When it last got records. Those that have waited longest are fetched first.
+    pub(super) served: u64,
+    /// On a standby: true while the queues are being changed, the revision that they have, and when to ask again.
+    pub(super) is_adopting: bool,
+    pub(super) revision: Option<u64>,
+    pub(super) queues_due: Instant,
+}
+
+pub(super) enum Step {
+    New,
+    /// It waits for the newest metadata.
+    Confirming,
+    /// The end of its log has to be read.
+    Unprepared,
+    Idle(Box<Cursor>),
+    Fetching,
+    /// An operation may write to it.
+    Busy,
+    Closed,
+}
+
+/// What follows from the settings of a topic.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Terms {
+    pub(super) rules: Rules,
+    /// True if the source deletes only records that its clients have finished, so that a copy need not have them.
+    pub(super) may_skip: bool,
+    /// False if the copy has a retention of its own.
+    pub(super) follows_start: bool,
+    /// For how long the source keeps tombstones, if it compacts.
+    pub(super) tombstone_ms: Option<u64>,
+}
+
+/// What a leader reports about a partition.
+#[derive(Clone, Debug, Default)]
+pub(in crate::mirrors) struct Progress {
+    pub(in crate::mirrors) term: Term,
+    pub(in crate::mirrors) copied: Option<Offset>,
+    pub(in crate::mirrors) source_end: Option<Offset>,
+    /// All records that the source had at this time are here.
+    pub(super) records_at: Option<Timestamp>,
+    /// The same for the state of a standby's queues.
+    pub(super) queues_at: Option<Timestamp>,
+    /// An end of the source that is not reached yet, and when the source had it.
+    aim: Option<(Offset, Timestamp)>,
+    /// The last failure, and the time of the first one since a success.
+    pub(in crate::mirrors) trouble: Option<(Timestamp, SourceError)>,
+    pub(in crate::mirrors) end: Option<CopyEnd>,
+}
+
+impl Progress {
+    pub(super) fn new(term: Term) -> Self {
+        Self { term, ..Self::default() }
+    }
+
+    pub(in crate::mirrors) fn lag_ms(&self, now: Timestamp) -> Option<u64> {
+        Some(now.ms_since(
+            self.queues_at.map_or(self.records_at?, |queues_at| self.records_at.unwrap_or(queues_at).min(queues_at)),
+        ))
+    }
+
+    pub(super) fn fail(&mut self, now: Timestamp, error: SourceError) {
+        self.trouble = Some((self.trouble.as_ref().map_or(now, |(since, _)| *since), error));
+    }
+
+    /// Notes that the copy has reached an offset, and that the source had an end at some time.
+    pub(super) fn advance(&mut self, copied: Offset, source_end: Offset, at: Timestamp) {
+        (self.copied, self.source_end, self.trouble) = (Some(copied), Some(source_end), None);
+        let reached = self.aim.take_if(|(aim, _)| copied >= *aim).map(|(_, since)| since);
+        self.records_at = self.records_at.max(if copied >= source_end { Some(at) } else { reached });
+        self.aim = self.aim.or((copied < source_end).then_some((source_end, at)));
+    }
+}
+
+impl Part {
+    pub(super) fn new(handle: PartitionHandle, term: Term, topic: &Arc<Topic>, number: u64, now: Instant) -> Self {
+        Self {
+            handle,
+            term,
+            topic: Arc::clone(topic),
+            stage: Stage::Paused,
+            terms: Terms::of(topic),
+            number,
+            step: Step::New,
+            retry_at: now,
+            route: None,
+            served: 0,
+            is_adopting: false,
+            revision: None,
+            queues_due: now,
+        }
+    }
+
+    pub(super) fn update(&mut self, topic: &Arc<Topic>) {
+        if !Arc::ptr_eq(&self.topic, topic) {
+            (self.topic, self.terms) = (Arc::clone(topic), Terms::of(topic));
+        }
+        let stage = topic.mirrored.as_ref().map_or(Stage::Open, |copy| copy.stage);
+        // The source may have lost records during a pause.
+        if stage.copies() && !self.stage.copies() && matches!(self.step, Step::Idle(_)) {
+            (self.step, self.route) = (Step::Unprepared, None);
+        }
+        self.stage = stage;
+    }
+}
+
+impl Terms {
+    fn of(topic: &Topic) -> Self {
+        let source = topic.mirrored.as_ref().map(|copy| copy.source_settings()).unwrap_or_default();
+        let retention =
+            |settings: &highwater_metadata::TopicSettings| (settings.retention_ms(), settings.retention_bytes());
+        Self {
+            rules: Rules {
+                source_removes: source.is_compacted() || source.frees_records(),
+                copy_removes: topic.settings.frees_records(),
+                is_stream: source.stream_name().is_some(),
+            },
+            may_skip: source.frees_records() || retention(&source) == (None, None),
+            follows_start: retention(&source) == retention(&topic.settings),
+            tombstone_ms: source.compaction().map(|policy| policy.tombstone_ms),
+        }
+    }
+}
+
+impl Copier {
+    /// Reads the end of a partition's log, where its copy continues.
+    pub(super) fn prepare(&mut self, id: TopicPartition) {
+        let Some(part) = self.parts.get_mut(&id) else { return };
+        part.step = Step::Busy;
+        let (key, handle, term, created_at) =
+            ((id, part.number), part.handle.clone(), part.term, part.topic.created_at);
+        let (is_standby, is_compacted) = (self.mirror.is_standby, part.topic.settings.is_compacted());
+        let prepared = async move {
+            if is_standby && handle.source_end().is_none() {
+                handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
+            }
+            let end = settled_end(&handle)?;
+            let last = handle.shift(end, -1, is_compacted).await.map_err(ApiError::from)?;
+            let record = if last < end { handle.committed_record(last).await.map_err(ApiError::from)? } else { None };
+            Ok(Cursor::at(end, record))
+        };
+        self.start(prepared, move |copier, cursor: SourceResult<Cursor>| match cursor {
+            Ok(cursor) if copier.part(key).is_some() => {
+                // Until the source answers, the last record is all that tells how current the copy is.
+                let known_at =
+                    cursor.check.as_ref().map_or(created_at, |last| last.timestamp.min(copier.service.clock.now()));
+                copier.note(id, |progress| {
+                    progress.copied = Some(cursor.next);
+                    progress.records_at.get_or_insert(known_at);
+                    progress.queues_at = progress.queues_at.or(is_standby.then_some(known_at));
+                });
+                copier.part(key).into_iter().for_each(|part| part.step = Step::Idle(Box::new(cursor.clone())));
+            }
+            Ok(_) => {}
+            Err(error) => copier.set_back(key, error),
+        });
+    }
+
+    /// Ends the copy of a partition. A fetch that is under way is not waited for, because the source may be down.
+    pub(super) fn close(&mut self, id: TopicPartition) {
+        let Some(part) = self.parts.get_mut(&id) else { return };
+        self.counter += 1;
+        (part.step, part.number) = (Step::Busy, self.counter);
+        let (key, closed) = ((id, part.number), close(self.service.clone(), part.handle.clone(), part.term));
+        self.start(closed, move |copier, end| match (end, copier.part(key)) {
+            (Ok(end), Some(part)) => {
+                part.step = Step::Closed;
+                copier.note(id, |progress| {
+                    (progress.copied, progress.end, progress.trouble) = (Some(end.copied), Some(end), None)
+                });
+            }
+            (Ok(_), None) => {}
+            (Err(error), _) => copier.set_back(key, error),
+        });
+    }
+}
+
+/// Returns the end of the log, unless an earlier append is still undecided.
+fn settled_end(handle: &PartitionHandle) -> SourceResult<Offset> {
+    let marks = handle.watermarks();
+    let waiting = || Trouble::Moved.with("the last batches have not reached a majority of the replicas here");
+    (marks.committed == marks.log_end).then_some(marks.committed).ok_or_else(waiting)
+}
+
+/// Can be repeated by the next leader, with the same result.
+async fn close(service: Service, handle: PartitionHandle, term: Term) -> SourceResult<CopyEnd> {
+    handle.queues().confirm_leader().await.map_err(ApiError::from)?;
+    let mut next = settled_end(&handle)?;
+    let source_end = handle.source_end();
+    // The queues know messages up to the end of the source. Their offsets must not be given to other messages.
+    while let Some(gap) = source_end
+        .filter(|end| next < *end)
+        .and_then(|end| ValidBatch::gap(OffsetRange::new(next, end), service.clock.now()))
+    {
+        next = store(&service, &handle, term, next, vec![gap]).await?;
+    }
+    let copied = handle.gaps().last().filter(|gap| gap.end == next).map_or(next, |gap| gap.start);
+    if source_end.is_some() {
+        handle.release_queues(term, OffsetRange::new(copied, next)).await.map_err(ApiError::from)?;
+    }
+    Ok(CopyEnd { copied, next })
+}
+
+/// Appends batches from an offset on, and returns the offset behind them. Each is decided or given up when this returns.
+pub(super) async fn store(
+    service: &Service,
+    handle: &PartitionHandle,
+    term: Term,
+    mut at: Offset,
+    batches: Vec<ValidBatch>,
+) -> SourceResult<Offset> {
+    let (budget, mut tickets) = (service.budget(Budget::ProduceRequests), Vec::with_capacity(batches.len()));
+    let mut result = async {
+        for batch in batches {
+            let permit = budget.acquire(batch.bytes().len().min(budget.total())).await?;
+            let conditions = Conditions { term: Some(term), at: Some(at), ..Conditions::default() };
+            at = at.saturating_add(u64::from(batch.header().last_offset_delta) + 1);
+            tickets.push(handle.append_from(conditions, batch, Acks::Quorum, Some(permit)).await?);
+        }
+        Ok::<_, ApiError>(at)
+    }
+    .await;
+    for ticket in tickets {
+        let outcome = ticket.await;
+        result = result.and_then(|end| Ok(outcome.map(|_| end)?));
+    }
+    Ok(result?)
+}

@@ -1,0 +1,164 @@
+//! Follows a source from the controller: its topics with their settings, its rules or definitions, and the positions of its
+//! groups. Carries out promotions, and watches for writes afterwards.
+//!
+//! Nothing here has to survive a change of the controller: the next one reads it all again.
+
+mod positions;
+mod promotion;
+mod topics;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_metadata::MetadataImage;
+use highwater_metadata::mirror::{Mirror, MirrorCommand, Phase, Stage};
+use highwater_proto::v1;
+use highwater_types::{LogIndex, Offset, Timestamp, TopicName};
+use tokio::time::{Instant, sleep};
+
+use self::positions::Positions;
+pub(super) use self::promotion::open_topics;
+use super::survey::{KnownSettings, Survey};
+use super::{Bound, SourceError, SourceResult};
+use crate::{Service, locked};
+
+/// The shortest pause between two rounds. It grows with their length, so that a large source is not kept busy.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The interval at which settings and rules are read again.
+const SLOW_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The end of each partition of some topics at the source.
+type Ends = BTreeMap<TopicName, Vec<SourceResult<Offset>>>;
+
+/// What the controller reports about a mirror.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Report {
+    /// The last failure, and the time of the first one since a success.
+    pub(super) trouble: Option<(Timestamp, SourceError)>,
+    /// The time at which the last complete round began.
+    pub(super) complete_at: Option<Timestamp>,
+    pub(super) omissions: Vec<v1::MirrorOmission>,
+    pub(super) groups: Vec<v1::MirroredGroup>,
+    /// The groups that have members here while their positions at the source change.
+    pub(super) split_groups: Vec<String>,
+    /// For the topics that are not simply being copied.
+    pub(super) source_ends: Ends,
+    pub(super) waits_for: String,
+}
+
+#[derive(Default)]
+struct Follower {
+    report: Report,
+    settings: KnownSettings,
+    omitted_rules: Vec<v1::MirrorOmission>,
+    slow_at: Option<Instant>,
+    /// For how many rounds each topic has been missing at the source.
+    absences: BTreeMap<TopicName, u32>,
+    /// The metadata of a standby's source.
+    source: Option<MetadataImage>,
+    /// The revisions of both clusters for which the definitions were last made equal.
+    defined: Option<[Option<LogIndex>; 2]>,
+    positions: Positions,
+    /// The ends at the source in the last round of a promotion, and since when it has had them.
+    quiet: Option<(Ends, Timestamp)>,
+}
+
+pub(super) async fn run(service: &Service, name: &str) {
+    let (board, mut follower) = (service.mirrors.board(name), Follower::default());
+    loop {
+        let (began, image) = (service.clock.instant(), service.router.image());
+        match image.mirror(name).filter(|_| service.is_controller()) {
+            Some(mirror) => {
+                let began_at = service.clock.now();
+                let result = Box::pin(follower.round(service, &image, mirror)).await;
+                let report = &mut follower.report;
+                report.complete_at =
+                    if result.is_ok() && mirror.phase.follows() { Some(began_at) } else { report.complete_at };
+                // A source is expected to be shut down after the move.
+                let error = result.err().filter(|_| mirror.phase != Phase::Finished);
+                report.trouble =
+                    error.map(|error| (report.trouble.as_ref().map_or(began_at, |(since, _)| *since), error));
+                locked(&board).report = Some(report.clone());
+            }
+            None => (follower, locked(&board).report) = (Follower::default(), None),
+        }
+        let pause = ((service.clock.instant() - began) * 2).clamp(PAUSE, PAUSE_MAX);
+        let is_changed = |now: &MetadataImage| {
+            now.mirror(name).map(|it| (it.phase, &it.config)) != image.mirror(name).map(|it| (it.phase, &it.config))
+        };
+        tokio::select! {
+            () = sleep(pause) => {}
+            () = service.router.until(is_changed) => follower.slow_at = None,
+        }
+    }
+}
+
+impl Service {
+    fn is_controller(&self) -> bool {
+        self.controller_leadership.borrow().serves_writes
+    }
+}
+
+impl Follower {
+    /// Each part runs even if an earlier one has failed.
+    async fn round(&mut self, service: &Service, image: &MetadataImage, mirror: &Mirror) -> SourceResult<()> {
+        let link = service.mirrors.link(mirror);
+        let stages: Vec<Stage> = image.mirrored_topics(&mirror.name).map(|(_, copy)| copy.stage).collect();
+        let is_promoting = mirror.phase == Phase::Promoting || stages.contains(&Stage::Promoting);
+        if is_promoting {
+            "an answer of the source".clone_into(&mut self.report.waits_for);
+        }
+        let (layout, address) = link.layout(None).await?;
+        let survey = Survey { link: &link, mirror, image, layout: &layout, address: &address };
+        // The ends come first, so that the positions and definitions are at least as new.
+        self.report.source_ends = read_ends(&survey).await;
+        if !mirror.phase.follows() && !stages.iter().any(|stage| stage.copies()) {
+            return Ok(());
+        }
+        let now = service.clock.instant();
+        let is_slow = is_promoting || self.slow_at.is_none_or(|due| now >= due);
+        if is_slow {
+            (self.settings, self.slow_at) = (KnownSettings::new(), Some(now + SLOW_INTERVAL));
+        }
+        let topics = Box::pin(self.follow_topics(service, &survey)).await;
+        let rules = if is_slow { self.follow_rules(service, &survey).await } else { Ok(()) };
+        self.report.omissions.extend(self.omitted_rules.iter().cloned());
+        let status = service.mirror_status(&mirror.name).await?;
+        let positions = Box::pin(self.positions.follow(service, &survey, &status, is_promoting)).await;
+        (self.report.groups, self.report.split_groups) = self.positions.groups(service.clock.now());
+        let result = topics.and(rules).and(positions);
+        match is_promoting {
+            true => self.promote(service, &survey, &status, result).await,
+            false => {
+                (self.quiet, self.report.waits_for) = (None, String::new());
+                result
+            }
+        }
+    }
+
+    async fn follow_rules(&mut self, service: &Service, survey: &Survey<'_>) -> SourceResult<()> {
+        let rules;
+        (rules, self.omitted_rules) = survey.rules().await?;
+        let (Survey { mirror, image, .. }, Some(rules)) = (survey, rules) else { return Ok(()) };
+        let wanted: std::collections::BTreeSet<_> = rules.iter().collect();
+        if !rules.iter().all(|rule| image.rules().contains(rule))
+            || !mirror.rules.iter().all(|rule| wanted.contains(rule))
+        {
+            service.change_mirror(&mirror.name, MirrorCommand::SetRules { rules }).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_ends(survey: &Survey<'_>) -> Ends {
+    let topics = survey.image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| copy.stage != Stage::Copying);
+    let (topics, mut located): (Vec<_>, _) = (topics.collect(), Vec::new());
+    for (topic, copy) in &topics {
+        located.extend(
+            (0..topic.partition_count()).map(|it| survey.layout.locate(topic.name.as_str(), copy.source_id, it)),
+        );
+    }
+    let mut ends = survey.link.offsets(Bound::End, &located).await.into_iter();
+    topics.iter().map(|(topic, _)| (topic.name.clone(), ends.by_ref().take(topic.partitions.len()).collect())).collect()
+}

@@ -1,0 +1,227 @@
+//! Copies the committed positions of the source's groups.
+//!
+//! A position is committed without the leader epoch of the source, which would make consumers wait here for that epoch. It
+//! never lies beyond the end of the copy, and never undoes what the group has read here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, Timestamp};
+
+use crate::Service;
+use crate::mirrors::survey::Survey;
+use crate::mirrors::{Position, SourceResult, Trouble};
+
+/// An unchanged position is checked again after this time, because it expires here while its group has no members.
+const RECHECK_MS: u64 = 3_600_000;
+/// For how long a commit at the source is reported for a group that has members here.
+const SPLIT_MS: u64 = 30_000;
+
+type Partition = (String, u32);
+
+#[derive(Default)]
+pub(super) struct Positions(BTreeMap<String, Group>);
+
+#[derive(Default)]
+struct Group {
+    seen: BTreeMap<Partition, Seen>,
+    checked_at: Option<Timestamp>,
+    has_moved: bool,
+    /// When its position at the source last changed although it had members here.
+    split_at: Option<Timestamp>,
+}
+
+/// A position as the last round has left it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Seen {
+    source: u64,
+    /// The offset that the mirror has committed, while nobody else has changed it.
+    written: Option<u64>,
+}
+
+/// Returns whether to commit `target`, which is the position at the source or else the end of the copy.
+fn is_due(last: Option<Seen>, source: u64, target: u64, ours: Option<u64>) -> bool {
+    match (ours, last) {
+        (None, _) => true,
+        (Some(ours), Some(last)) if last.written == Some(ours) => target != ours,
+        (Some(ours), last) => target > ours && last.is_none_or(|last| last.source != source),
+    }
+}
+
+impl Positions {
+    /// With `is_final`, fails while a transaction at the source is replacing a position.
+    pub(super) async fn follow(
+        &mut self,
+        service: &Service,
+        survey: &Survey<'_>,
+        status: &v1::Mirror,
+        is_final: bool,
+    ) -> SourceResult<()> {
+        let mut ends = BTreeMap::new();
+        for topic in &status.topics {
+            ends.extend(topic.partitions.iter().map(|it| ((topic.name.clone(), it.partition), it.copied)));
+        }
+        let reads: Vec<_> = survey
+            .groups()
+            .await
+            .into_iter()
+            .map(|(address, groups)| read(survey, address, groups, is_final))
+            .collect();
+        let (mut result, mut listed) = (Ok(()), BTreeSet::new());
+        for found in join_all(reads).await.into_iter().flatten() {
+            let copied = match found {
+                Ok((name, positions)) => {
+                    listed.insert(name.clone());
+                    self.0
+                        .entry(name.clone())
+                        .or_default()
+                        .copy(service, survey, &name, positions, &ends, is_final)
+                        .await
+                }
+                Err(error) => Err(error),
+            };
+            result = result.and(copied);
+        }
+        self.0.retain(|name, _| result.is_err() || listed.contains(name));
+        result
+    }
+
+    /// Returns the state of each group, and the groups that read on both sides.
+    pub(super) fn groups(&self, now: Timestamp) -> (Vec<v1::MirroredGroup>, Vec<String>) {
+        let known = self.0.iter().filter(|(_, group)| !group.seen.is_empty());
+        let state = |group: &Group| match group.seen.values().all(|it| it.written == Some(it.source)) {
+            _ if group.has_moved => "moved",
+            true => "copied",
+            false => "ahead",
+        };
+        let split = known.clone().filter(|(_, group)| group.split_at.is_some_and(|at| now.ms_since(at) < SPLIT_MS));
+        let groups =
+            known.map(|(name, group)| v1::MirroredGroup { name: name.clone(), state: state(group).to_owned() });
+        (groups.collect(), split.map(|(name, _)| name.clone()).collect())
+    }
+}
+
+/// Reads the positions of the groups of one broker.
+async fn read(
+    survey: &Survey<'_>,
+    address: &str,
+    groups: SourceResult<Vec<String>>,
+    is_final: bool,
+) -> Vec<SourceResult<(String, Vec<Position>)>> {
+    let (mut found, groups) = match groups {
+        Ok(groups) => (Vec::new(), groups),
+        Err(error) => return vec![Err(error)],
+    };
+    for group in groups {
+        match survey.link.call(address, group.as_str(), move |broker, group| broker.positions(group, is_final)).await {
+            Ok(Ok(positions)) => found.push(Ok((group, positions))),
+            // A login that may describe the cluster sees groups whose positions it may not read.
+            Ok(Err(error)) => {
+                found.push(Err(error.kind.with(survey.link.cleaned(&format!("group '{group}': {error}")))))
+            }
+            Err(error) => return found.into_iter().chain([Err(error)]).collect(),
+        }
+    }
+    found
+}
+
+impl Group {
+    async fn copy(
+        &mut self,
+        service: &Service,
+        survey: &Survey<'_>,
+        name: &str,
+        mut positions: Vec<Position>,
+        ends: &BTreeMap<Partition, Option<u64>>,
+        is_final: bool,
+    ) -> SourceResult<()> {
+        let key = |it: &Position| (it.topic.clone(), it.partition);
+        let target = |it: &Position| Some(ends.get(&key(it)).copied()??.min(it.offset.get()));
+        positions.retain(|it| ends.contains_key(&key(it)) && is_copied(service, survey, &it.topic));
+        let now = service.clock.now();
+        let is_settled = |it: &Position| {
+            self.seen.get(&key(it)).is_some_and(|seen| {
+                seen.source == it.offset.get() && seen.written.is_none_or(|written| Some(written) == target(it))
+            })
+        };
+        let is_checked = self.checked_at.is_some_and(|at| now.ms_since(at) < RECHECK_MS) && !is_final;
+        if positions.is_empty() || (is_checked && positions.iter().all(is_settled)) {
+            return Ok(());
+        }
+        let here = match service.describe_group(v1::DescribeGroupRequest { group: name.to_owned() }).await {
+            Err(error) if error.code == ErrorCode::UnknownGroup => v1::GroupDescription::default(),
+            described => described.map_err(|error| local(survey, name, &error.message))?.group.unwrap_or_default(),
+        };
+        let ours: BTreeMap<_, _> = here
+            .offsets
+            .iter()
+            .filter_map(|it| Some(((it.topic.clone(), it.partition), u64::try_from(it.offset?).ok()?)))
+            .collect();
+        let (mut offsets, mut seen, has_members) = (Vec::new(), self.seen.clone(), !here.members.is_empty());
+        for position in &positions {
+            let (last, ours, source) =
+                (self.seen.get(&key(position)).copied(), ours.get(&key(position)).copied(), position.offset.get());
+            let Some(target) = target(position) else { continue };
+            let is_written = !has_members && is_due(last, source, target, ours);
+            if has_members && last.is_some_and(|last| last.source != source && last.written.is_none()) {
+                self.split_at = Some(now);
+            }
+            seen.insert(
+                key(position),
+                Seen { source, written: (is_written || (!has_members && ours == Some(target))).then_some(target) },
+            );
+            let Position { topic, partition, metadata, .. } = position.clone();
+            offsets.extend(is_written.then(|| v1::OffsetCommit {
+                topic,
+                partition,
+                offset: target.cast_signed(),
+                leader_epoch: None,
+                metadata,
+            }));
+        }
+        // A promotion may have ended, or another node may have taken over, while the source was read.
+        offsets.retain(|it| is_copied(service, survey, &it.topic) && service.is_controller());
+        if !offsets.is_empty() {
+            let committed = service.commit_offsets(v1::CommitOffsetsRequest { group: name.to_owned(), offsets }).await;
+            let refused = committed.map_err(|error| local(survey, name, &error.message))?.refused;
+            refused
+                .into_iter()
+                .filter_map(|it| it.error)
+                .try_for_each(|error| Err(local(survey, name, &error.message)))?;
+        }
+        self.has_moved = has_members || seen.values().any(|it| it.written.is_none());
+        (self.seen, self.checked_at) = (seen, Some(now));
+        let unknown = positions.iter().find(|it| is_final && target(it).is_none());
+        unknown.map_or(Ok(()), |it| Err(local(survey, name, &format!("topic '{}' has no leader", it.topic))))
+    }
+}
+
+fn is_copied(service: &Service, survey: &Survey<'_>, topic: &str) -> bool {
+    let topic = highwater_types::TopicName::new(topic).ok().and_then(|name| service.router.topic(&name).ok());
+    topic.is_some_and(|topic| {
+        topic.as_copy().is_some_and(|copy| copy.mirror == survey.mirror.name && copy.stage.copies())
+    })
+}
+
+fn local(survey: &Survey<'_>, group: &str, reason: &str) -> crate::mirrors::SourceError {
+    Trouble::Local.with(survey.link.cleaned(&format!("the positions of group '{group}' cannot be committed: {reason}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_follows_the_source_until_the_group_has_read_here() {
+        let seen = |source, written| Some(Seen { source, written });
+        assert!(is_due(None, 9, 9, None));
+        assert!(is_due(seen(9, Some(5)), 9, 7, Some(5)), "the copy has grown toward it");
+        assert!(is_due(seen(9, Some(9)), 2, 2, Some(9)), "it was reset at the source");
+        assert!(!is_due(seen(9, Some(9)), 9, 9, Some(12)), "the group has gone on here");
+        assert!(!is_due(seen(9, None), 10, 10, Some(12)));
+        assert!(!is_due(seen(9, None), 9, 9, Some(3)), "it was reset here");
+        assert!(is_due(seen(9, None), 20, 20, Some(12)), "the group has returned to the source");
+        assert!(!is_due(None, 9, 9, Some(12)) && is_due(None, 9, 9, Some(3)), "a new controller only moves it forward");
+    }
+}

@@ -1,0 +1,110 @@
+//! Ends the copy of topics once their source is quiet, and opens them once their leaders have stopped.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_metadata::mirror::{CopyEnd, MirrorCommand, Stage};
+use highwater_proto::v1;
+use highwater_types::{Offset, TopicName};
+
+use super::{Ends, Follower};
+use crate::Service;
+use crate::mirrors::SourceResult;
+use crate::mirrors::survey::Survey;
+
+const OPEN_INTERVAL: Duration = Duration::from_millis(200);
+
+impl Follower {
+    /// Closes the topics of a promotion if their ends at the source were the same in two rounds, everything up to them is
+    /// here, and this round has copied all else.
+    pub(super) async fn promote(
+        &mut self,
+        service: &Service,
+        survey: &Survey<'_>,
+        status: &v1::Mirror,
+        round: SourceResult<()>,
+    ) -> SourceResult<()> {
+        let Survey { mirror, image, .. } = *survey;
+        let waiting: Vec<_> =
+            image.mirrored_topics(&mirror.name).filter(|(_, it)| it.stage == Stage::Promoting).map(|it| it.0).collect();
+        let ends: Ends = waiting
+            .iter()
+            .filter_map(|it| Some((it.name.clone(), self.report.source_ends.get(&it.name)?.clone())))
+            .collect();
+        let now = service.clock.now();
+        let (before, since) = self.quiet.take().unzip();
+        let written = ends
+            .iter()
+            .find(|(name, ends)| before.as_ref().is_some_and(|before| before.get(*name).is_some_and(|it| it != *ends)));
+        let quiet_since = since.filter(|_| before.as_ref() == Some(&ends));
+        let has_grown = waiting.iter().any(|it| {
+            service.router.image().topic_by_id(it.id).is_none_or(|now| now.partitions.len() != it.partitions.len())
+        });
+        let obstacle = match (&round, written, quiet_since) {
+            (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
+            (Err(error), ..) => Some(error.to_string()),
+            (Ok(()), _, Some(since)) if !has_grown => {
+                unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))
+            }
+            (Ok(()), ..) => Some("the source to stay quiet for a moment".to_owned()),
+        };
+        self.quiet = Some((ends, quiet_since.unwrap_or(now)));
+        self.report.waits_for = obstacle.clone().unwrap_or_default();
+        if obstacle.is_none() {
+            service
+                .change_mirror(&mirror.name, MirrorCommand::Close { topics: waiting.iter().map(|it| it.id).collect() })
+                .await?;
+        }
+        round
+    }
+}
+
+/// Returns what is not copied yet. The queues of a standby must have been read within `quiet_ms`.
+fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option<String> {
+    let here: BTreeMap<_, _> = status.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions)).collect();
+    let of_topic = |(name, ends): (&TopicName, &Vec<SourceResult<Offset>>)| {
+        ends.iter().enumerate().find_map(|(number, end)| {
+            let partition = here.get(name.as_str()).and_then(|partitions| partitions.get(number));
+            let reason = match (end, partition.and_then(|it| it.copied.zip(it.lag_ms))) {
+                (Err(error), _) => error.to_string(),
+                (_, None) => "it has no leader here".to_owned(),
+                (Ok(end), Some((copied, _))) if copied != end.get() => {
+                    format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source")
+                }
+                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => "its queues are being copied".to_owned(),
+                _ => return None,
+            };
+            Some(format!("partition {number} of topic '{name}': {reason}"))
+        })
+    };
+    ends.iter().find_map(of_topic)
+}
+
+/// Opens each closing topic whose leaders have told where its copy ends. It does not wait for the source, which may be down.
+pub(in crate::mirrors) async fn open_topics(service: &Service, name: &str) {
+    loop {
+        let is_closing = |image: &highwater_metadata::MetadataImage| {
+            image.mirrored_topics(name).any(|(_, it)| it.stage == Stage::Closing)
+        };
+        service.router.until(is_closing).await;
+        tokio::time::sleep(OPEN_INTERVAL).await;
+        if service.is_controller()
+            && let Err(error) = open_closed(service, name).await
+        {
+            tracing::debug!(mirror = name, %error, "cannot open the topics of a mirror yet");
+        }
+    }
+}
+
+async fn open_closed(service: &Service, name: &str) -> crate::Result<()> {
+    let (image, status) = (service.router.image(), service.mirror_status(name).await?);
+    let end = |it: &v1::MirroredPartition| {
+        Some(CopyEnd { copied: Offset::new(it.copied?)?, next: Offset::new(it.opens_at?)? })
+    };
+    let closed = |it: &v1::MirroredTopic| {
+        let topic = image.topic(&TopicName::new(&it.name).ok()?).filter(|topic| topic.as_copy().is_some())?;
+        Some((topic.id, it.partitions.iter().map(end).collect::<Option<Vec<_>>>()?))
+    };
+    let ends: BTreeMap<_, _> = status.topics.iter().filter_map(closed).collect();
+    if ends.is_empty() { Ok(()) } else { service.change_mirror(name, MirrorCommand::Open { ends }).await }
+}

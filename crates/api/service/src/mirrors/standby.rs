@@ -1,0 +1,120 @@
+//! What a standby asks of its source beyond records and positions: the definitions, and the state of queues. Both sides are
+//! here. The protocol of the source carries these messages as opaque bytes.
+
+use bytes::Bytes;
+use highwater_metadata::MetadataImage;
+use highwater_runtime::blocking;
+use highwater_types::{FeatureLevel, LogIndex, Offset, PartitionId, TopicId, TopicPartition, message, wire};
+
+use super::link::Link;
+use super::{SourceResult, Trouble};
+use crate::{ApiError, Result, Service};
+
+const FORMAT: u8 = 1;
+/// No further partition is added to an answer of this size.
+const ANSWER_BYTES: usize = 8 << 20;
+
+#[derive(Default)]
+struct Request {
+    /// The highest level that the standby may store.
+    level: FeatureLevel,
+    /// Asks for the definitions unless they have this revision.
+    definitions: Option<u64>,
+    queues: Vec<KnownQueues>,
+}
+
+message! { Request { level = 1, definitions = 2, queues = 3 } }
+
+pub(super) struct KnownQueues {
+    pub(super) topic: TopicId,
+    pub(super) partition: u32,
+    pub(super) revision: Option<u64>,
+}
+
+message! { KnownQueues { topic = 1, partition = 2, revision = 3 } }
+
+#[derive(Default)]
+struct Answer {
+    definitions: Option<Bytes>,
+    /// For the first partitions of the request.
+    queues: Vec<QueueState>,
+}
+
+message! { Answer { definitions = 1, queues = 2 } }
+
+#[derive(Default)]
+pub(super) struct QueueState {
+    /// False if the node does not lead the partition, and tells nothing else.
+    pub(super) is_led: bool,
+    pub(super) revision: u64,
+    /// `None` if the standby has this revision.
+    pub(super) image: Option<Bytes>,
+    /// The image has the unfinished messages below this offset, and knows none from `end` on.
+    pub(super) log_start: Offset,
+    pub(super) end: Offset,
+}
+
+message! { QueueState { is_led = 1, revision = 2, image = 3, log_start = 4, end = 5 } }
+
+fn number(revision: Option<LogIndex>) -> u64 {
+    revision.map_or(0, |index| index.get() + 1)
+}
+
+impl Service {
+    pub(crate) async fn answer_standby(&self, request: &[u8]) -> Result<Bytes> {
+        let request: Request = wire::decode(FORMAT, request).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let (image, router) = (self.router.image(), self.router.clone());
+        if image.feature_level() > request.level {
+            let (ours, theirs) = (image.feature_level(), request.level);
+            return Err(ApiError::invalid(format!(
+                "the source has feature level {ours}, and the standby {theirs}; upgrade the standby"
+            )));
+        }
+        let answer = move || {
+            let is_new = request.definitions.is_some_and(|known| known != number(image.revision()));
+            let (mut answer, mut bytes) =
+                (Answer { definitions: is_new.then(|| image.for_standby().to_bytes()), queues: Vec::new() }, 0);
+            for KnownQueues { topic, partition, revision: known } in request.queues {
+                let handle = router.open_partition(TopicPartition { topic, partition: PartitionId::new(partition) });
+                let state = handle.filter(|it| it.leadership().serves_writes && it.leads()).map(|handle| {
+                    let (log_start, queues) = (handle.watermarks().log_start, handle.queues().image());
+                    let revision = number(queues.revision());
+                    let image = (known != Some(revision)).then(|| queues.to_bytes());
+                    QueueState { is_led: true, revision, image, log_start, end: handle.watermarks().committed }
+                });
+                bytes += state.as_ref().and_then(|state| state.image.as_ref()).map_or(0, Bytes::len);
+                answer.queues.push(state.unwrap_or_default());
+                if bytes >= ANSWER_BYTES {
+                    break;
+                }
+            }
+            wire::encode(FORMAT, &answer)
+        };
+        blocking(answer).await.map_err(|_| ApiError::shutting_down())
+    }
+}
+
+async fn ask(link: &Link, address: &str, request: Request) -> SourceResult<Answer> {
+    let request = wire::encode(FORMAT, &Request { level: FeatureLevel::NEWEST, ..request });
+    let answer = link.call(address, &(), move |broker, ()| broker.ask_as_standby(request)).await?;
+    wire::decode(FORMAT, &answer).map_err(|error| Trouble::Invalid.with(format!("{address}: {error}")))
+}
+
+pub(super) async fn queues(link: &Link, address: &str, queues: Vec<KnownQueues>) -> SourceResult<Vec<QueueState>> {
+    Ok(ask(link, address, Request { queues, ..Request::default() }).await?.queues)
+}
+
+/// Returns the metadata of the source, if it is newer than what is known.
+pub(super) async fn definitions(
+    link: &Link,
+    address: &str,
+    known: Option<&MetadataImage>,
+) -> SourceResult<Option<MetadataImage>> {
+    let revision = number(known.and_then(MetadataImage::revision));
+    let answer = ask(link, address, Request { definitions: Some(revision), ..Request::default() }).await?;
+    let Some(bytes) = answer.definitions else { return Ok(None) };
+    let image = blocking(move || MetadataImage::from_bytes(&bytes)).await.map_err(|_| ApiError::shutting_down())?;
+    let image = image
+        .map_err(|error| Trouble::Invalid.with(format!("the definitions of the source cannot be read: {error}")))?;
+    Ok(Some(image).filter(|image| number(image.revision()) > revision))
+}

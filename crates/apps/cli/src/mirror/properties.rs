@@ -1,0 +1,141 @@
+//! Reads the login for a source from the properties file of a Kafka client, as Java or librdkafka has it. No error quotes a
+//! value.
+#![allow(clippy::disallowed_methods, reason = "the files are the user's, and not a node's")]
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use highwater_client::MirrorLogin;
+use highwater_types::text_file;
+
+use crate::console::remark;
+use crate::error::CliError;
+
+pub(super) fn login(path: &Path) -> Result<MirrorLogin, CliError> {
+    let refused = |reason: String| CliError::Usage(format!("cannot use {}: {reason}", path.display()));
+    let mut properties = parse(&std::fs::read(path).and_then(text_file::decode).map_err(|it| refused(it.to_string()))?);
+    let login = take_login(&mut properties).map_err(refused)?;
+    // What has no dot may be a piece of a password.
+    let unused: Vec<_> = properties.into_keys().filter(|name| name.contains('.')).collect();
+    if !unused.is_empty() {
+        remark(format_args!("a mirror does not use these properties: {}", unused.join(", ")));
+    }
+    Ok(login)
+}
+
+fn parse(text: &str) -> BTreeMap<String, String> {
+    let (mut properties, mut lines) = (BTreeMap::new(), text.lines().map(str::trim_start));
+    while let Some(first) = lines.next() {
+        if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        let mut line = first.to_owned();
+        while (line.len() - line.trim_end_matches('\\').len()) % 2 == 1 {
+            line.pop();
+            line.push_str(lines.next().unwrap_or_default());
+        }
+        let (name, value) = line.split_once(['=', ':']).unwrap_or((&line, ""));
+        properties.insert(name.trim().to_owned(), unescaped(value.trim()));
+    }
+    properties
+}
+
+fn unescaped(text: &str) -> String {
+    let (mut plain, mut letters) = (String::new(), text.chars());
+    while let Some(letter) = letters.next() {
+        plain.extend(match (letter == '\\').then(|| letters.next()) {
+            None => Some(letter),
+            Some(Some('n')) => Some('\n'),
+            Some(Some('u')) => {
+                u32::from_str_radix(&letters.by_ref().take(4).collect::<String>(), 16).ok().and_then(char::from_u32)
+            }
+            Some(other) => other,
+        });
+    }
+    plain
+}
+
+/// Returns the value of an option in a JAAS configuration.
+fn option(mut jaas: &str, wanted: &str) -> Option<String> {
+    loop {
+        let (before, after) = jaas.split_once('=')?;
+        let after = after.trim_start();
+        let quote = after.chars().next().filter(|first| ['"', '\''].contains(first));
+        let (rest, mut is_escaped) = (after.get(usize::from(quote.is_some())..)?, false);
+        let ends = |letter: char| {
+            !std::mem::replace(&mut is_escaped, false) && {
+                is_escaped = letter == '\\';
+                quote.map_or(letter == ';' || letter.is_whitespace(), |quote| letter == quote)
+            }
+        };
+        let (value, rest) = rest.split_once(ends).unwrap_or((rest, ""));
+        if before.split_whitespace().last() == Some(wanted) {
+            return Some(unescaped(value));
+        }
+        jaas = rest;
+    }
+}
+
+fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, String> {
+    let mut take = |names: &[&str]| names.iter().filter_map(|name| properties.remove(*name)).last();
+    let protocol = take(&["security.protocol"]).unwrap_or_else(|| "PLAINTEXT".to_owned()).to_ascii_uppercase();
+    if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
+        return Err("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".to_owned());
+    }
+    let mut login = MirrorLogin { tls: protocol.ends_with("SSL"), ..MirrorLogin::default() };
+    if protocol.starts_with("SASL") {
+        let jaas = take(&["sasl.jaas.config"]).unwrap_or_default();
+        login.mechanism =
+            take(&["sasl.mechanisms", "sasl.mechanism"]).ok_or("it has no sasl.mechanism")?.to_ascii_uppercase();
+        login.user = take(&["sasl.username"]).or_else(|| option(&jaas, "username")).unwrap_or_default();
+        login.password = take(&["sasl.password"]).or_else(|| option(&jaas, "password")).unwrap_or_default();
+    }
+    if login.tls {
+        let algorithm = take(&["ssl.endpoint.identification.algorithm"]);
+        login.skip_host_name_check = algorithm.is_some_and(|name| ["", "none"].contains(&name.as_str()));
+        let _told_by_the_files = take(&["ssl.truststore.type", "ssl.keystore.type"]);
+        let mut pem = |texts: &[&str], files: &[&str]| match (take(texts), take(files)) {
+            // A value that is continued on several lines has lost their ends.
+            (Some(text), _) => Ok(text
+                .replace("-----BEGIN", "\n#BEGIN")
+                .replace("-----END", "\n#END")
+                .replace("-----", "-----\n")
+                .replace('#', "-----")),
+            (None, path) => path.map_or(Ok(String::new()), |path| read_pem(&path)),
+        };
+        login.ca_certificates =
+            pem(&["ssl.truststore.certificates", "ssl.ca.pem"], &["ssl.truststore.location", "ssl.ca.location"])?;
+        let store = pem(
+            &["ssl.keystore.certificate.chain", "ssl.certificate.pem"],
+            &["ssl.keystore.location", "ssl.certificate.location"],
+        )?;
+        let key = pem(&["ssl.keystore.key", "ssl.key.pem"], &["ssl.key.location"])?;
+        (login.key, login.certificate) = (if key.is_empty() { store.clone() } else { key }, store);
+    }
+    Ok(login)
+}
+
+fn read_pem(path: &str) -> Result<String, String> {
+    let bytes = std::fs::read(path).map(text_file::decode_pem).map_err(|error| format!("{path}: {error}"))?;
+    String::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN")).ok_or_else(|| {
+        format!(
+            "{path} is not in PEM; convert a trust store with 'keytool -list -rfc -keystore FILE', and a key store in \
+             PKCS #12 with 'openssl pkcs12 -nodes -in FILE'"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_forms_of_java_and_librdkafka_give_the_same_login() {
+        let java = "# a comment\r\nsecurity.protocol : SASL_SSL\r\nsasl.mechanism=PLAIN\r\n\
+                    sasl.jaas.config=a.PlainLoginModule required \\\r\n  password=\"x username=y;\" username = ann;\r\n";
+        let c = "security.protocol=sasl_ssl\nsasl.mechanisms=plain\nsasl.username=ann\nsasl.password=x username=y;";
+        let [java, c] = [java, c].map(|text| take_login(&mut parse(text)).unwrap());
+        assert_eq!((java.tls, java.user.as_str(), java.password.as_str()), (true, "ann", "x username=y;"));
+        assert_eq!(java, c);
+    }
+}

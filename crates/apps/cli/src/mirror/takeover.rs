@@ -1,0 +1,128 @@
+//! `highwater mirror verify|promote|failover`: the commands that run until the cluster has finished.
+
+use std::time::Duration;
+
+use clap::Args;
+use highwater_client::{Admin, Mirror, MirrorAction, MirrorComparison};
+use serde_json::json;
+
+use super::Selection;
+use super::report::{Status, lag};
+use crate::console::remark;
+use crate::error::CliError;
+use crate::output::OutputArgs;
+use crate::text::{count, parse_duration};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Args)]
+pub(crate) struct TakeoverArgs {
+    #[command(flatten)]
+    pub(super) selection: Selection,
+    /// How long to wait; a promotion is cancelled after that
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
+    timeout: Duration,
+}
+
+pub(super) async fn status(admin: &Admin, name: &str) -> Result<Mirror, CliError> {
+    admin
+        .list_mirrors(Some(name))
+        .await?
+        .pop()
+        .ok_or_else(|| CliError::NotThere(format!("there is no mirror '{name}'")))
+}
+
+fn has(mirror: &Mirror, states: &[&str]) -> bool {
+    mirror.topics.iter().any(|topic| states.contains(&topic.state.as_str()))
+}
+
+impl TakeoverArgs {
+    pub(super) async fn run(&self, admin: &Admin, action: MirrorAction, accept_loss: bool) -> Result<(), CliError> {
+        let Selection { name, topics, dry_run, output } = &self.selection;
+        let before = self.selected(admin).await?;
+        let changed = admin.steer_mirror(name, action, topics, accept_loss, *dry_run).await?;
+        if *dry_run || action == MirrorAction::FailOver {
+            let verb = if *dry_run { "would open" } else { "opening" };
+            remark(format_args!(
+                "{verb} {}; the mirror is {} behind",
+                count(changed.len(), "topic"),
+                lag(before.lag_ms)
+            ));
+        }
+        if *dry_run {
+            return output.print(&Status::new(before, true));
+        }
+        if let Ok(waited) = tokio::time::timeout(self.timeout, self.wait(admin, &["promoting", "opening"])).await {
+            waited?;
+        } else if action == MirrorAction::Promote {
+            admin.steer_mirror(name, MirrorAction::Cancel, &[], false, false).await?;
+        }
+        // Whatever has passed the promotion opens without the source.
+        let after = match tokio::time::timeout(self.timeout, self.wait(admin, &["opening"])).await {
+            Ok(after) => after?,
+            Err(_) => {
+                return Err(CliError::NotYet {
+                    still: "some partitions have no leader".to_owned(),
+                    waited: self.timeout,
+                });
+            }
+        };
+        if has(&after, &["copying", "paused", "failed", "promoting"]) {
+            after.problems.iter().for_each(|problem| remark(&problem.text));
+            return Err(CliError::Incomplete(
+                "the promotion was cancelled, and the topics are still copies".to_owned(),
+            ));
+        }
+        output.print(&Status::new(after, action == MirrorAction::FailOver))
+    }
+
+    async fn selected(&self, admin: &Admin) -> Result<Mirror, CliError> {
+        let (mut mirror, named) = (status(admin, &self.selection.name).await?, &self.selection.topics);
+        mirror.topics.retain(|topic| named.is_empty() || named.contains(&topic.name));
+        Ok(mirror)
+    }
+
+    /// Waits until no topic has one of these states.
+    async fn wait(&self, admin: &Admin, states: &[&str]) -> Result<Mirror, CliError> {
+        let mut said = String::new();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let mirror = self.selected(admin).await?;
+            if !has(&mirror, states) && !states.contains(&mirror.state.as_str()) {
+                return Ok(mirror);
+            }
+            if !mirror.waits_for.is_empty() && mirror.waits_for != said {
+                remark(format_args!("waiting for {}", mirror.waits_for));
+                said = mirror.waits_for;
+            }
+        }
+    }
+}
+
+pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: OutputArgs) -> Result<(), CliError> {
+    let (mirror, mut equal, mut removed, mut differences) = (status(admin, name).await?, 0, 0, Vec::new());
+    if let Some(unknown) = named.iter().find(|named| mirror.topics.iter().all(|topic| topic.name != **named)) {
+        return Err(CliError::NotThere(format!("mirror '{name}' has no topic '{unknown}'")));
+    }
+    for topic in mirror.topics.iter().filter(|topic| named.is_empty() || named.contains(&topic.name)) {
+        for number in topic.partitions.iter().map(|partition| partition.partition) {
+            let mut last: Option<MirrorComparison> = None;
+            while last.as_ref().is_none_or(|last| last.next < last.until) {
+                let part = admin.compare_mirror(name, &topic.name, number, last.as_ref()).await?;
+                (equal, removed) = (equal + part.equal_records, removed + part.removed_records);
+                if !part.difference.is_empty() {
+                    differences.push(format!("partition {number} of topic '{}': {}", topic.name, part.difference));
+                }
+                last = Some(part);
+            }
+        }
+    }
+    let text = format!("equal records: {equal}; removed by compaction or consumers on one side: {removed}");
+    output.done(text, &json!({"equal_records": equal, "removed_records": removed, "differences": differences}))?;
+    match differences.is_empty() {
+        true => Ok(()),
+        false => {
+            Err(CliError::Incomplete(format!("the copy differs from its source:\n  {}", differences.join("\n  "))))
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Connects to the servers of another cluster, with certificates that an operator has given as text.
+
+use std::sync::Arc;
+
+use rustls::client::WebPkiServerVerifier;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::TlsConnector;
+
+use crate::connector::{open, server_name};
+use crate::validity::{NodeTime, ServerVerifier};
+use crate::{ConnectError, Stream, configs, refusal};
+
+/// Whom a connection trusts, and what it shows. The texts are in PEM.
+#[derive(Clone, Copy)]
+pub struct ForeignTrust<'a> {
+    /// The CA certificates; those of the system if empty.
+    pub authorities: &'a str,
+    /// The client's certificate with its chain; empty for none.
+    pub certificate: &'a str,
+    /// The private key of that certificate.
+    pub key: &'a str,
+    /// False to accept a certificate for any host name.
+    pub checks_name: bool,
+}
+
+/// The TLS settings for another cluster. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ForeignTls(Arc<ClientConfig>);
+
+impl ForeignTls {
+    /// Converts the certificates. Blocks on the disk if it needs those of the system.
+    ///
+    /// # Errors
+    /// Which of the texts cannot be used. The error quotes none.
+    pub fn new(trust: ForeignTrust<'_>) -> Result<Self, String> {
+        let read =
+            |text: &str| CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok).collect::<Vec<_>>();
+        let (provider, mut roots) = (configs::provider(), RootCertStore::empty());
+        roots.add_parsable_certificates(match trust.authorities {
+            "" => rustls_native_certs::load_native_certs().certs,
+            text => read(text),
+        });
+        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build();
+        let chains = chains.map_err(|_| "there is no valid CA certificate; give one in PEM")?;
+        let verifier = ServerVerifier { chains, time: NodeTime::default(), checks_name: trust.checks_name };
+        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let builder = builder.map_err(|error| error.to_string())?.dangerous();
+        let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
+        if trust.certificate.is_empty() {
+            return Ok(Self(Arc::new(builder.with_no_client_auth())));
+        }
+        let key = PrivateKeyDer::from_pem_slice(trust.key.as_bytes());
+        let key =
+            key.map_err(|_| "the client certificate has no private key; give one in PEM that is not encrypted")?;
+        let config = builder.with_client_auth_cert(read(trust.certificate), key);
+        Ok(Self(Arc::new(config.map_err(|error| format!("the client certificate cannot be used: {error}"))?)))
+    }
+}
+
+/// Connects to HOST:PORT.
+///
+/// # Errors
+/// When nobody answers there, or no server that is trusted.
+pub async fn connect_foreign(address: &str, tls: Option<&ForeignTls>) -> Result<Stream, ConnectError> {
+    let stream = open(address).await?;
+    let Some(ForeignTls(config)) = tls else { return Ok(Stream::plain(stream)) };
+    match TlsConnector::from(Arc::clone(config)).connect(server_name(address)?, stream).await {
+        Ok(stream) => Ok(Stream::opened(stream)),
+        Err(error) if refusal::is_plain(&error) => {
+            Err(ConnectError::Tls("the port does not seem to use TLS".to_owned()))
+        }
+        Err(error) => Err(ConnectError::Tls(refusal::of_node(&error))),
+    }
+}

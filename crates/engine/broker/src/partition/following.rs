@@ -1,0 +1,67 @@
+//! Makes the queues of a standby's partition follow those of its source, and releases them at a failover.
+//!
+//! The task of the queues decides nothing meanwhile, so these entries do not pass through it.
+
+use bytes::Bytes;
+use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
+use highwater_storage::EntryKind;
+use highwater_types::{Offset, OffsetRange, Term};
+
+use super::{DeleteError, PartitionHandle, restored};
+use crate::runtime::blocking;
+
+/// The size from which no further record joins an entry.
+const ENTRY_BYTES: usize = 256 << 10;
+
+impl PartitionHandle {
+    /// Returns the end of the source's log while the queues follow those of another cluster.
+    pub fn source_end(&self) -> Option<Offset> {
+        self.queues.with_image(QueuesImage::source_end)
+    }
+
+    /// Makes the queues like those of a source whose log has this end, and keeps clients from changing them.
+    ///
+    /// # Errors
+    /// When an entry was not committed in this term. The queues are then between both states.
+    pub async fn follow_queues(&self, term: Term, source: QueuesImage, source_end: Offset) -> Result<(), DeleteError> {
+        let (ours, log_end) = (self.queues.image(), *self.reader.committed.borrow());
+        let changes = move || {
+            let changes = ours.changes_toward(&source, log_end);
+            let following = Change::Following { source_end: ours.source_end().max(Some(source_end)) };
+            let is_needed = !changes.is_empty() || ours.source_end().is_none();
+            payloads(is_needed.then(|| QueueRecord::of_partition(following)).into_iter().chain(changes))
+        };
+        self.commit_all(term, blocking(changes).await.map_err(|_| DeleteError::Stopped)?).await
+    }
+
+    /// Lets clients work on the queues, without the messages whose records were not copied.
+    ///
+    /// # Errors
+    /// When an entry was not committed in this term. The queues may then still follow.
+    pub async fn release_queues(&self, term: Term, lost: OffsetRange) -> Result<(), DeleteError> {
+        let (queues, released) =
+            (self.queues.image(), QueueRecord::of_partition(Change::Following { source_end: None }));
+        self.commit_all(term, payloads(restored::endings(&queues, lost).chain([released]))).await
+    }
+
+    async fn commit_all(&self, term: Term, payloads: Vec<Bytes>) -> Result<(), DeleteError> {
+        for payload in payloads {
+            self.own_entries.commit(&self.reader, term, EntryKind::GroupDelta, payload).await?;
+        }
+        Ok(())
+    }
+}
+
+fn payloads(records: impl Iterator<Item = QueueRecord>) -> Vec<Bytes> {
+    let (mut payloads, mut entry, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for record in records {
+        bytes += record::encode(std::slice::from_ref(&record)).len();
+        entry.push(record);
+        if bytes >= ENTRY_BYTES {
+            payloads.push(record::encode(&std::mem::take(&mut entry)));
+            bytes = 0;
+        }
+    }
+    payloads.extend((!entry.is_empty()).then(|| record::encode(&entry)));
+    payloads
+}
