@@ -12,8 +12,8 @@ async fn cluster(nodes: u64) -> Cluster {
 }
 
 fn with_input(cluster: &Cluster, command: &str, input: &str) -> Outcome {
-    let (binary, words): (_, Vec<_>) = (cluster.binary().to_str().unwrap(), command.split(' ').collect());
-    tokio::task::block_in_place(|| highwater(binary, &cluster.addresses(), &words, input.as_bytes()))
+    let (binary, words): (_, Vec<_>) = (cluster.binary().to_string_lossy(), command.split(' ').collect());
+    tokio::task::block_in_place(|| highwater(&binary, &cluster.addresses(), &words, input.as_bytes()))
 }
 
 fn run(cluster: &Cluster, command: &str) -> String {

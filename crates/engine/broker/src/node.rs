@@ -210,9 +210,9 @@ impl Node {
             if self.failures.noted().is_some() {
                 return;
             }
-            let stopping = last_deliveries::ask_others(&self.router, &self.peers).await;
+            let leaving = last_deliveries::ask_others(&self.router, &self.peers).await;
             self.last_uploads.everywhere(&self.router, &self.peers).await;
-            let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace), &stopping).await;
+            let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace), &leaving).await;
             if left > 0 {
                 tracing::warn!(left, "some Raft groups were not handed over; the other nodes will elect leaders");
             }

@@ -77,7 +77,7 @@ impl Service {
             for KnownQueues { topic, partition, revision: known } in request.queues {
                 let handle = router.open_partition(TopicPartition { topic, partition: PartitionId::new(partition) });
                 let state = handle.filter(|it| it.leadership().serves_writes && it.leads()).map(|handle| {
-                    let (log_start, queues) = (handle.watermarks().log_start, handle.queues().image());
+                    let (log_start, queues) = (handle.watermarks().log_start, handle.state_for_standby());
                     let revision = number(queues.revision());
                     let image = (known != Some(revision)).then(|| queues.to_bytes());
                     QueueState { is_led: true, revision, image, log_start, end: handle.watermarks().committed }

@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The most partitions that record at one time, and so share a sync.
 const AT_ONCE_MAX: usize = 256;
 
-/// Returns the nodes that are stopping too.
+/// Returns the nodes that cannot take a leadership: those that are stopping too, or are not connected.
 pub(super) async fn ask_others(router: &Router, peers: &Peers) -> BTreeSet<NodeId> {
     let request = || ControlRequest { kind: Some(Ask::RecordDeliveries(RecordDeliveries {})) };
     let ask = |node| async move {
@@ -30,7 +30,14 @@ pub(super) async fn ask_others(router: &Router, peers: &Peers) -> BTreeSet<NodeI
         matches!(answer, Answer::DeliveriesRecorded(DeliveriesRecorded { is_stopping: true })).then_some(node)
     };
     let asked: Vec<_> = connected_others(router, peers).into_iter().map(ask).collect();
-    join_all(asked).await.into_iter().flatten().collect()
+    let stopping = join_all(asked).await.into_iter().flatten();
+    let (image, connected) = (router.image(), connected_others(router, peers));
+    image
+        .nodes()
+        .map(|it| it.node)
+        .filter(|node| *node != router.node() && !connected.contains(node))
+        .chain(stopping)
+        .collect()
 }
 
 /// Records the deliveries of the partitions that this node leads with the vote of a node that stops.

@@ -149,12 +149,12 @@ impl ReassignmentExecutor {
 
     /// Hands over the leadership of every Raft group that another node can lead, and accepts none afterwards. Returns
     /// the number of groups that this node still leads although others could have taken them.
-    pub(super) async fn hand_over_all(&self, timeout: Duration, stopping: &BTreeSet<NodeId>) -> usize {
+    pub(super) async fn hand_over_all(&self, timeout: Duration, leaving: &BTreeSet<NodeId>) -> usize {
         self.is_stopping.store(true, Ordering::Relaxed);
         let deadline = self.clock.instant() + timeout;
         loop {
             let image = Arc::clone(&self.controller.image().borrow());
-            let left = self.to_hand_over(&image, stopping);
+            let left = self.to_hand_over(&image, leaving);
             if left.is_empty() || self.clock.instant() >= deadline {
                 return left.len();
             }
@@ -184,22 +184,22 @@ impl ReassignmentExecutor {
     }
 
     /// Returns the Raft groups that this node leads and another one could lead. The metadata group comes last, because
-    /// the others need it for their moves. Nodes that are `stopping` get none, because they would only pass them on.
+    /// the others need it for their moves. Nodes that are `leaving` or have left get none.
     fn to_hand_over(
         &self,
         image: &MetadataImage,
-        stopping: &BTreeSet<NodeId>,
+        leaving: &BTreeSet<NodeId>,
     ) -> Vec<(Option<TopicPartition>, Replica, NodeId)> {
         let mut left = Vec::new();
         for (id, handle) in self.partitions.borrow().iter() {
             let replica = handle.replica();
             if let Some(assignment) = image.assignment(*id).filter(|_| replica.leadership().borrow().is_leader)
-                && let Some(to) = self.better_partition_leader(image, id.topic, assignment, &replica.status(), stopping)
+                && let Some(to) = self.better_partition_leader(image, id.topic, assignment, &replica.status(), leaving)
             {
                 left.push((Some(*id), replica.clone(), to));
             }
         }
-        left.extend(self.better_metadata_leader(image, stopping).map(|to| (None, self.metadata.clone(), to)));
+        left.extend(self.better_metadata_leader(image, leaving).map(|to| (None, self.metadata.clone(), to)));
         left
     }
 
@@ -210,9 +210,9 @@ impl ReassignmentExecutor {
         topic: TopicId,
         assignment: &Assignment,
         status: &ReplicaStatus,
-        stopping: &BTreeSet<NodeId>,
+        leaving: &BTreeSet<NodeId>,
     ) -> Option<NodeId> {
-        let mut in_sync = &in_sync(status) - stopping;
+        let mut in_sync = &in_sync(status) - leaving;
         self.disk_space.remove_full(&mut in_sync, topic);
         let is_stopping = self.is_stopping.load(Ordering::Relaxed) || self.disk_space.is_full_here(topic);
         better_leader(image, assignment, Leading { leader: self.node, in_sync: &in_sync, is_stopping })
@@ -220,7 +220,7 @@ impl ReassignmentExecutor {
 
     /// Returns the node that should lead the metadata group instead of this one, if this node leads it and is being
     /// drained, is stopping, or has no room for records.
-    fn better_metadata_leader(&self, image: &MetadataImage, stopping: &BTreeSet<NodeId>) -> Option<NodeId> {
+    fn better_metadata_leader(&self, image: &MetadataImage, leaving: &BTreeSet<NodeId>) -> Option<NodeId> {
         if !self.metadata.leadership().borrow().is_leader {
             return None;
         }
@@ -229,7 +229,7 @@ impl ReassignmentExecutor {
             return None;
         }
         let is_ready = |node: &NodeId| *node != self.node && image.member(*node).is_some_and(Member::is_ready);
-        let mut in_sync = &in_sync(&self.metadata.status()) - stopping;
+        let mut in_sync = &in_sync(&self.metadata.status()) - leaving;
         self.disk_space.remove_full(&mut in_sync, METADATA.topic);
         in_sync.into_iter().find(is_ready)
     }

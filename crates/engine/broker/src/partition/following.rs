@@ -19,6 +19,11 @@ impl PartitionHandle {
         self.queues.with_image(QueuesImage::source_end)
     }
 
+    /// Returns the committed state of the queues, for a standby.
+    pub fn state_for_standby(&self) -> QueuesImage {
+        self.queues.image()
+    }
+
     /// Makes the queues like those of a source whose log has this end, and keeps clients from changing them.
     ///
     /// # Errors

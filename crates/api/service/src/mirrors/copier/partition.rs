@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_broker::partition::{Acks, Conditions, PartitionHandle};
+use highwater_broker::partition::{Acks, Conditions, PartitionHandle, Position};
 use highwater_groups::queue::QueuesImage;
 use highwater_metadata::Topic;
 use highwater_metadata::mirror::{CopyEnd, Stage};
@@ -213,7 +213,8 @@ fn settled_end(handle: &PartitionHandle) -> SourceResult<Offset> {
 
 /// Can be repeated by the next leader, with the same result.
 async fn close(service: Service, handle: PartitionHandle, term: Term) -> SourceResult<CopyEnd> {
-    handle.queues().confirm_leader().await.map_err(ApiError::from)?;
+    // A deposed leader would tell an old end.
+    handle.resolve(Position::End).await.map_err(ApiError::from)?;
     let mut next = settled_end(&handle)?;
     let source_end = handle.source_end();
     // The queues know messages up to the end of the source. Their offsets must not be given to other messages.

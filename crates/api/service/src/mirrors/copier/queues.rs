@@ -72,7 +72,7 @@ impl Copier {
                 let erased = image.erased().clone();
                 handle.follow_queues(term, image, state.end).await.map_err(ApiError::from)?;
                 // Records that are not copied yet are erased by a later poll.
-                let ours = handle.queues().with_image(|ours| ours.erased().clone());
+                let ours = handle.erased();
                 is_complete = ours.below() >= erased.below()
                     && erased.ranges().last().is_none_or(|last| ours.contains(last.end.saturating_sub(1)));
             }
