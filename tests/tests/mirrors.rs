@@ -54,7 +54,7 @@ async fn a_topic_moves_with_its_offsets_and_positions_while_nodes_are_killed() {
     }
 
     run(&source, "topic delete gone --yes");
-    until_shown(&target, "health", "the source has deleted it").await;
+    until_shown(&target, "cluster health", "the source has deleted it").await;
     assert!(refusal(&target, "mirror promote old").contains("--accept-loss"));
     run(&target, "mirror promote old orders");
     assert!(run(&target, "mirror verify old orders").contains("equal records: 400;"));
@@ -62,7 +62,7 @@ async fn a_topic_moves_with_its_offsets_and_positions_while_nodes_are_killed() {
     assert_eq!(run(&target, "consume orders --group billing --exit-at-end"), lines(100..401));
 
     run(&source, "produce orders forgotten");
-    until_shown(&target, "health", "a producer still writes there").await;
+    until_shown(&target, "cluster health", "a producer still writes there").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,7 +79,7 @@ async fn a_standby_runs_only_the_jobs_that_its_source_has_not_finished() {
     until_shown(&standby, "vhost list", "shop").await;
     until_shown(&standby, "queue stats jobs --group workers -o json", r#""acked":20"#).await;
     until_shown(&standby, "mirror status main -o json", r#""copied":21,"#).await;
-    assert!(refusal(&standby, work).contains("standby"));
+    assert!(refusal(&standby, "queue pause jobs --group workers").contains("standby"));
     assert!(refusal(&standby, "vhost create other").contains("standby"));
 
     (1..=3).for_each(|node| source.kill(node));
