@@ -33,6 +33,9 @@ const FOR_EVERYBODY: [&str; 12] = [
     "RoutingService/ListNamedQueues",
     "RoutingService/ListConnections",
 ];
+/// The calls that no rule allows.
+const FOR_ADMINISTRATORS: [&str; 3] =
+    ["MirrorService/CreateMirror", "MirrorService/UpdateMirror", "MirrorService/DeleteMirror"];
 /// It answers each batch, and goes on.
 const PRODUCE_STREAM: &str = "ProduceService/ProduceStream";
 /// A stream that was allowed does not end.
@@ -122,6 +125,7 @@ async fn every_call_needs_a_permission_unless_it_is_for_everybody() {
             "{call} by nobody"
         );
         for (user, is_allowed) in USERS {
+            let is_allowed = is_allowed && (user == "admin" || !FOR_ADMINISTRATORS.contains(&call.as_str()));
             let may_call = is_allowed || FOR_EVERYBODY.contains(&call.as_str());
             let wait = if may_call { ALLOWED_WAIT } else { REFUSAL_WAIT };
             let found = code(&fixture, call, request, Some(user), wait).await;
