@@ -6,6 +6,7 @@ use highwater_types::TopicPartition;
 
 use super::{Call, CallError, Reply, Transactions};
 use crate::coordinator::CoordinatorError;
+use crate::partition::Position;
 use crate::router::Open;
 
 impl Transactions {
@@ -28,6 +29,14 @@ impl Transactions {
                 Ok(Reply::Marked)
             }
             (Open::Partition(partition), Call::Mark { transaction, is_commit }) => {
+                // A copy has refused the batches of the transaction, and a marker would take an offset of its source.
+                if self.router.image().topic_by_id(at.topic).is_some_and(|topic| topic.as_copy().is_some()) {
+                    // The metadata of this node may be old, but the log of a confirmed leader is not.
+                    partition.resolve(Position::End).await.map_err(|error| CallError::new(error.code(), error))?;
+                    if partition.open_transaction(transaction.producer.id).is_none() {
+                        return Ok(Reply::Marked);
+                    }
+                }
                 let ended = partition.end_transaction(&transaction, is_commit).await;
                 ended.map(|()| Reply::Marked).map_err(|error| CallError::new(error.code(), error))
             }
