@@ -111,6 +111,8 @@ impl Service {
             () = follower::open_topics(self, &name) => {}
         }
         locked(&self.mirrors.boards).remove(&name);
+        // On a node that has failed, every wait for the metadata ends at once, and the mirror would start again for ever.
+        tokio::time::sleep(CHECK_INTERVAL).await;
         name
     }
 

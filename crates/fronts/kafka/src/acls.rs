@@ -108,9 +108,11 @@ pub(super) fn read_described(body: &mut Reader) -> Result<(i16, Vec<Described>),
         let (resource, name, form) = (body.i8()?, body.text()?.chars().take(257).collect::<String>(), body.i8()?);
         body.structs(|body| {
             let (principal, host, operation, permission) = (body.text()?, body.text()?, body.i8()?, body.i8()?);
-            let text = format!("{principal}, operation {operation} on '{name}' of type {resource}");
+            let text = format!("{} {principal} on '{name}'", if permission == DENY { "deny" } else { "allow" });
             let (name, principal, host) = (Some(name.clone()), Some(principal), Some(host));
-            Ok(Fields { resource, name, form, principal, host, operation, permission }.rule().map_err(|_| text))
+            Ok(Fields { resource, name, form, principal, host, operation, permission }
+                .rule()
+                .map_err(|refusal| format!("{text}: {}", refusal.message)))
         })
     })?;
     Ok((code, resources.concat()))

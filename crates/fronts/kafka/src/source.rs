@@ -6,7 +6,7 @@ mod calls;
 mod connection;
 mod records;
 
-use highwater_service::mirrors::{Broker, Dialer, SourceCall, SourceError, SourceLogin, SourceResult, Trouble};
+use highwater_service::mirrors::{Broker, Dialer, SourceCall, SourceLogin, SourceResult, Trouble};
 
 use self::connection::Connection;
 use crate::error::KafkaCode;
@@ -43,6 +43,5 @@ fn checked(code: i16) -> SourceResult<()> {
     }
 }
 
-fn lacking() -> SourceError {
-    Trouble::Invalid.with("the answer lacks a part of what was asked")
-}
+#[cfg(test)]
+mod tests;

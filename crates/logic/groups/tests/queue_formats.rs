@@ -29,6 +29,10 @@ const DELAYS_IMAGE: &str = include_str!("fixtures/v1/queue_delays_image.hex");
 const REPLAYS: &str = include_str!("fixtures/v1/queue_replays.hex");
 const REPLAYS_IMAGE: &str = include_str!("fixtures/v1/queue_replays_image.hex");
 
+/// With the fields of feature level 19.
+const STANDBY: &str = include_str!("fixtures/v1/queue_standby.hex");
+const STANDBY_IMAGE: &str = include_str!("fixtures/v1/queue_standby_image.hex");
+
 fn at(offset: u64) -> Offset {
     Offset::new(offset).unwrap()
 }
@@ -219,6 +223,16 @@ fn replayed_messages_have_the_bytes_of_feature_level_16() {
     image.replay(&of("g", Change::Acked { ranges: vec![range(0, 6)] }));
     image.replay(&records[0]);
     check_bytes(("queue_replays_image", REPLAYS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn the_queues_of_a_standby_have_the_bytes_of_feature_level_19() {
+    let mut standby = QueuesImage::default();
+    let mut records = standby.changes_toward(&image(), Offset::MAX);
+    records.push(QueueRecord::of_partition(Change::Following { source_end: Some(at(900)) }));
+    check_bytes(("queue_standby", STANDBY), records.clone(), &record::encode(&records), record::decode);
+    records.iter().for_each(|record| standby.replay(record));
+    check_bytes(("queue_standby_image", STANDBY_IMAGE), standby.clone(), &standby.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

@@ -19,6 +19,7 @@ use highwater_types::access::{ANY, ROLE_PREFIX};
 use highwater_types::{AccessRule, Offset, Timestamp, TopicId, TopicName, codes, message};
 
 pub use self::command::{Action, MirrorCommand, SourceTopic, Steering};
+pub(crate) use self::definitions::inverse;
 pub use self::settings::{SourceSetting, TakenSettings};
 use crate::{MetadataImage, QueueRetention, Setting, Topic, TopicSettings};
 
@@ -165,18 +166,20 @@ pub struct Mirrored {
     pub failure: String,
     /// True if the source may have removed tombstones before they were copied.
     pub may_lack_tombstones: bool,
-    /// Until this time, records that the source has deleted before they were copied are skipped.
+    /// Until this time, records that cannot be copied are skipped.
     pub skips_until: Timestamp,
     /// Where the copy of each partition ended, once the topic is open.
     pub ends: Vec<CopyEnd>,
     /// True if it was opened without waiting for the source.
     pub is_failed_over: bool,
+    /// True if the copy can go on after its failure, without some records.
+    pub is_skippable: bool,
 }
 
 message! {
     Mirrored {
         mirror = 1, source_id = 2, stage = 3, settings = 4, failure = 5, may_lack_tombstones = 6, skips_until = 7, ends = 8,
-        is_failed_over = 9,
+        is_failed_over = 9, is_skippable = 10,
     }
 }
 

@@ -1,13 +1,12 @@
 //! Policies and the subscriptions of HTTP endpoints with their topics, and the encodings of feature level 17.
 
-use highwater_metadata::{AlterTopic, Command, SigningKey, SqsCommand, SqsQueue, Webhook, record};
+use highwater_metadata::{AlterTopic, Command, SigningKey, SqsCommand, SqsQueue, Webhook};
 use highwater_routing::table::{Table, Value};
 use highwater_routing::topology::{
     ApplyTo, Binding, DEAD_LETTER_QUEUE, DeclareExchange, Destination, Policy, Request, SNS_VHOST, SUBSCRIPTION_ID,
 };
 use highwater_types::{FeatureLevel, Timestamp};
 
-use crate::formats::check_list;
 use crate::topology::{Cluster, of_type};
 
 fn policy(is_operator: bool, key: &str, value: i64) -> Command {
@@ -140,14 +139,6 @@ fn the_metadata_has_the_bytes_of_level_17() {
     hashing.into_iter().chain(others).for_each(|command| cluster.run(command).unwrap());
     assert_eq!(cluster.image.signing_key().unwrap().certificate, "first");
 
-    let records = record::encode(&cluster.records);
-    assert_eq!(record::decode(&records), Ok(cluster.records));
-    let mut parts = vec![cluster.image.to_bytes(), records];
-    for command in cluster.commands {
-        parts.push(command.to_bytes());
-        assert_eq!(Command::from_bytes(&command.to_bytes()), Ok(command));
-    }
-    check_list(("level17/all", include_str!("fixtures/level17/all.hex")), &parts, Clone::clone, |bytes| {
-        Ok(bytes.to_vec().into())
-    });
+    let image = cluster.image.to_bytes();
+    cluster.check_formats(image, ("level17/all", include_str!("fixtures/level17/all.hex")));
 }

@@ -10,6 +10,7 @@
 mod access_keys;
 mod formats;
 mod level17;
+mod mirrors;
 mod restore;
 mod shares;
 mod sqs;

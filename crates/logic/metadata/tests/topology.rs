@@ -60,6 +60,18 @@ impl Cluster {
         assert!(text.contains(words), "{text}");
     }
 
+    /// Checks a fixture with an image, all records, and each command.
+    pub(super) fn check_formats(self, image: bytes::Bytes, fixture: (&str, &str)) {
+        let records = record::encode(&self.records);
+        assert_eq!(record::decode(&records), Ok(self.records));
+        let mut parts = vec![image, records];
+        for command in self.commands {
+            parts.push(command.to_bytes());
+            assert_eq!(Command::from_bytes(&command.to_bytes()), Ok(command));
+        }
+        check_list(fixture, &parts, Clone::clone, |bytes| Ok(bytes.to_vec().into()));
+    }
+
     fn delete_queues(&mut self) {
         let ids = self.image.topology().queues().map(|queue| queue.id).collect();
         self.run(Command::Topology(Request::DeleteQueues { ids })).unwrap();

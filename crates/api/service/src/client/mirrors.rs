@@ -14,10 +14,7 @@ use crate::mirrors::Dialer;
 impl Client {
     /// Names what connects this node to the sources of mirrors. A node has one dialer, the first.
     pub fn set_mirror_dialer(&self, dialer: Arc<dyn Dialer>) -> Result<()> {
-        // A node may start while it is cut off, when every check fails.
-        if !self.0.may(&Access::cluster(Operation::Alter)) {
-            return self.0.check("run_mirrors", &Access::cluster(Operation::Alter));
-        }
+        self.check_at_start("run_mirrors")?;
         self.0.mirrors.dialer.get_or_init(|| dialer);
         Ok(())
     }

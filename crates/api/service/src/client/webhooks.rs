@@ -44,12 +44,15 @@ impl Client {
 
     /// Names what makes the requests of this node's webhooks. A node has one caller, the first.
     pub fn set_webhook_caller(&self, caller: Arc<dyn WebhookCaller>) -> Result<()> {
-        // A node may start while it is cut off, when every check fails.
-        if !self.0.may(&Access::cluster(Operation::Alter)) {
-            return self.check_webhooks("run_webhooks");
-        }
+        self.check_at_start("run_webhooks")?;
         self.0.webhook_caller.get_or_init(|| caller);
         Ok(())
+    }
+
+    /// Checks the permission to alter the cluster. A node may start while it is cut off, when every full check fails.
+    pub(super) fn check_at_start(&self, action: &'static str) -> Result<()> {
+        let access = Access::cluster(Operation::Alter);
+        if self.0.may(&access) { Ok(()) } else { self.0.check(action, &access) }
     }
 
     /// Returns the webhooks that this node has to run: those of the topics whose first partition it leads.

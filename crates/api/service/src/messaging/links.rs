@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use highwater_broker::queues::QueueError;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_types::Offset;
 use tokio::time::{Sleep, sleep};
@@ -233,6 +234,14 @@ impl Links {
             Location::At(node) => node,
             Location::Unknown => return self.lost(address, "it has no leader"),
             Location::Gone => return self.gone(address),
+            Location::OnStandby => {
+                let reason = QueueError::Standby.to_string();
+                return self.end(
+                    address,
+                    Stored::failed(&reason),
+                    Err(Refusal::new(RefusalKind::AccessRefused, reason)),
+                );
+            }
         };
         let id = self.service.messaging.new_link_id();
         let attach = link.attachment(address, self.owner, self.client.clone(), self.prefetch);
@@ -332,7 +341,12 @@ impl Links {
     }
 
     fn gone(&mut self, address: Address) {
-        self.give_up(address, Stored::Gone {}, Ok(None));
+        self.end(address, Stored::Gone {}, Ok(None));
+    }
+
+    /// Gives up a link with its consumers.
+    fn end(&mut self, address: Address, outcome: Stored, answer: Result<Option<Answer>>) {
+        self.give_up(address, outcome, answer);
         self.reports.extend(self.links.get(&address).into_iter().flat_map(Link::consumers).map(Report::Cancelled));
         self.remove(address);
     }

@@ -6,6 +6,7 @@ use highwater_metadata::mirror::{
 use highwater_metadata::{Command, CommandError, Context, MetadataRecord, decide};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, FeatureLevel, TopicId, TopicName};
+use wildmatch::WildMatch;
 
 use super::link::Link;
 use super::survey::{KnownSettings, Survey, omission};
@@ -128,9 +129,23 @@ impl Service {
             plan.groups.extend(groups?.iter().map(|group| link.cleaned(group)));
         }
         plan.groups.sort();
+        let names: Vec<_> = layout.topics.keys().cloned().collect();
+        plan.omissions.extend(unmatched("topic", &mirror.config.topics, &names));
+        plan.omissions.extend(unmatched("group", &mirror.config.groups, &plan.groups));
         plan.topics = measure(&survey, &topics).await;
         Ok(plan)
     }
+}
+
+/// Lists the patterns that select nothing. A source does not show what the login may not describe.
+fn unmatched(kind: &str, patterns: &Patterns, names: &[String]) -> Vec<v1::MirrorOmission> {
+    let (all, reason) = (["*".to_owned()], format!("the source has no such {kind}, or the login may not describe it"));
+    let included = if patterns.included.is_empty() { &all[..] } else { &patterns.included };
+    let selects_nothing = |pattern: &&String| {
+        let pattern = WildMatch::new(pattern);
+        !names.iter().any(|name| pattern.matches(name))
+    };
+    included.iter().filter(selects_nothing).map(|pattern| omission(kind, pattern, &reason)).collect()
 }
 
 async fn measure(survey: &Survey<'_>, topics: &[SourceTopic]) -> Vec<v1::PlannedTopic> {

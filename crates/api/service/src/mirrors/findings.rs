@@ -78,12 +78,13 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
     let (name, mut problems) = (&mirror.name, std::mem::take(&mut status.problems));
     for ((topic, copy), shown) in image.mirrored_topics(name).zip(&status.topics) {
         let topic = &topic.name;
+        let named = if mirror.is_standby { name.clone() } else { format!("{name} {topic}") };
         let again = format!(
-            "delete the topic here to copy it again, or keep it as it is with `highwater mirror failover {name} {topic}`"
+            "delete the topic here to copy it again, or keep it as it is with `highwater mirror failover {named}`"
         );
         if copy.stage == Stage::Failed {
-            let skip = format!("; to skip deleted records, run `highwater mirror resume {name} {topic} --accept-loss`");
-            let skip = if copy.failure.ends_with(DELETED_EARLY) { skip.as_str() } else { "" };
+            let skip = format!("; to skip those records, run `highwater mirror resume {name} {topic} --accept-loss`");
+            let skip = if copy.is_skippable { skip.as_str() } else { "" };
             problems.push(problem(
                 mirror,
                 &format!("has stopped copying topic '{topic}': {}", copy.failure),
@@ -107,7 +108,7 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
                 "a producer still writes there"
             };
             let text = format!(
-                "has opened topic '{topic}', and its source has {} that were not copied: {cause}",
+                "has opened topic '{topic}', and its source has {} beyond the copy: {cause}",
                 count(missing, "record")
             );
             let advice = format!(
@@ -129,9 +130,6 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
     }
     status.problems = problems;
 }
-
-/// How the reason ends for which a topic can go on without some records.
-pub(super) const DELETED_EARLY: &str = "before they were copied";
 
 impl Service {
     pub(crate) async fn mirror_health(&self) -> v1::ClusterHealthResponse {

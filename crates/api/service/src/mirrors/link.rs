@@ -125,9 +125,7 @@ impl Link {
         let result = |located: &SourceResult<(String, Place)>| {
             let answer = answers.get_mut(&located.as_ref().map_err(Clone::clone)?.0);
             let answer = answer.map(|answer| answer.as_mut().map_err(|error| error.clone())).transpose()?;
-            answer
-                .and_then(Iterator::next)
-                .unwrap_or_else(|| Err(Trouble::Invalid.with("the answer lacks the partition")))
+            answer.and_then(Iterator::next).unwrap_or_else(|| Err(SourceError::lacking()))
         };
         located.iter().map(result).collect()
     }

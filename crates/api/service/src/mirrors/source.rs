@@ -85,6 +85,12 @@ impl Trouble {
     }
 }
 
+impl SourceError {
+    pub fn lacking() -> Self {
+        Trouble::Invalid.with("the answer lacks a part of what was asked")
+    }
+}
+
 impl From<crate::ApiError> for SourceError {
     fn from(error: crate::ApiError) -> Self {
         Trouble::Local.with(error.message)

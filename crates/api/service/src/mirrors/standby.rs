@@ -2,6 +2,7 @@
 //! here. The protocol of the source carries these messages as opaque bytes.
 
 use bytes::Bytes;
+use highwater_broker::queues::QueueError;
 use highwater_metadata::MetadataImage;
 use highwater_runtime::blocking;
 use highwater_types::{FeatureLevel, LogIndex, Offset, PartitionId, TopicId, TopicPartition, message, wire};
@@ -61,6 +62,22 @@ fn number(revision: Option<LogIndex>) -> u64 {
 }
 
 impl Service {
+    /// Refuses to look for the messages of a queue that is a copy on a standby, where none becomes deliverable.
+    pub(crate) fn check_not_on_standby(&self, topic: TopicId) -> Result<()> {
+        if self.router.image().is_on_standby(topic) { Err(QueueError::Standby.into()) } else { Ok(()) }
+    }
+
+    /// Refuses a new topic on a standby, where it would keep the source's topic of that name from being copied.
+    pub(crate) fn check_own_topic(&self, name: &str) -> Result<()> {
+        let image = self.router.image();
+        let exists = || image.topics().any(|topic| topic.name.as_str() == name);
+        if image.standby().is_none() || exists() || self.mirrors.audit_topic.as_deref() == Some(name) {
+            return Ok(());
+        }
+        let advice = "create it at the source, or run 'highwater mirror failover'";
+        Err(ApiError::invalid(format!("this cluster is a standby, and cannot create topic '{name}'; {advice}")))
+    }
+
     pub(crate) async fn answer_standby(&self, request: &[u8]) -> Result<Bytes> {
         let request: Request = wire::decode(FORMAT, request).map_err(|error| ApiError::invalid(error.to_string()))?;
         let (image, router) = (self.router.image(), self.router.clone());

@@ -49,6 +49,22 @@ pub(super) struct Rules {
     /// The copy may have lost its last records.
     pub(super) copy_removes: bool,
     pub(super) is_stream: bool,
+    /// An operator has accepted the loss of batches that cannot be stored here.
+    pub(super) skips_unusable: bool,
+}
+
+/// Why a partition cannot be copied any further.
+#[derive(Debug)]
+pub(super) struct Stop {
+    pub(super) reason: String,
+    /// True if it can go on without some records.
+    pub(super) is_skippable: bool,
+}
+
+impl From<String> for Stop {
+    fn from(reason: String) -> Self {
+        Self { reason, is_skippable: false }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -109,7 +125,7 @@ fn next_batch(rest: &mut Bytes) -> Option<Bytes> {
 }
 
 /// Returns the batches that continue the copy, or why the source does not continue it.
-pub(super) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Timestamp) -> Result<Translated, String> {
+pub(super) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Timestamp) -> Result<Translated, Stop> {
     let absent = if rules.is_stream { Absent::Erased } else { Absent::Holes };
     let mut done = Translated { has_removed: cursor.from > cursor.next, cursor, batches: Vec::new() };
     let (mut last_time, copied_end) = (now, done.cursor.next);
@@ -120,19 +136,26 @@ pub(super) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Ti
         (cursor.from, last_time) = (header.next_offset(), header.max_timestamp);
         match committed {
             Some(batch) if header.base_offset < cursor.next => compare(cursor, &batch, header.base_offset, rules)?,
-            Some(batch) => {
-                let copy =
-                    ValidBatch::copy_of(batch, absent).map_err(|error| unreadable(header.base_offset, &error))?;
-                done.skip_to(header.base_offset, last_time, absent)?;
-                done.batches.push(copy);
-                done.cursor.next = header.next_offset();
-            }
+            Some(batch) => match ValidBatch::copy_of(batch, absent) {
+                Ok(copy) => {
+                    done.skip_to(header.base_offset, last_time, absent)?;
+                    done.batches.push(copy);
+                    done.cursor.next = header.next_offset();
+                }
+                Err(_) if rules.skips_unusable => {}
+                // What precedes the batch is stored first, and the next fetch stops at it.
+                Err(_) if !done.batches.is_empty() => {
+                    done.cursor.from = done.cursor.next;
+                    return Ok(done);
+                }
+                Err(error) => return Err(Stop { reason: unreadable(header.base_offset, &error), is_skippable: true }),
+            },
             None => {}
         }
         let from = done.cursor.from;
         if let Some(missing) = done.cursor.check.take_if(|check| check.offset < from).filter(|_| !rules.source_removes)
         {
-            return Err(diverged(missing.offset));
+            return Err(diverged(missing.offset).into());
         }
     }
     done.skip_to(done.cursor.from, last_time, absent)?;
@@ -157,7 +180,8 @@ impl Translated {
 
 /// Compares a batch that begins inside the copy with the end of that.
 fn compare(cursor: &mut Cursor, batch: &Bytes, base_offset: Offset, rules: Rules) -> Result<(), String> {
-    let copy = ValidBatch::copy_of(batch.clone(), Absent::Holes).map_err(|error| unreadable(base_offset, &error))?;
+    // A batch that cannot be stored is a hole in the copy.
+    let Ok(copy) = ValidBatch::copy_of(batch.clone(), Absent::Holes) else { return Ok(()) };
     for record in records(copy.into_bytes()).map_err(|error| unreadable(base_offset, &error))? {
         let record = record.map_err(|error| unreadable(base_offset, &error))?;
         let differs = cursor.check.take_if(|check| check.offset == record.offset).is_some_and(|check| check != record);
@@ -182,7 +206,7 @@ fn unreadable(offset: Offset, error: &BatchError) -> String {
         BatchError::TooLarge { bytes, .. } => {
             format!("the batch at offset {offset} has {bytes} bytes, and the limit is {}", limits::BATCH_BYTES_MAX)
         }
-        _ => format!("the batch at offset {offset} of the source is invalid: {error}"),
+        _ => format!("the batch at offset {offset} cannot be stored here: {error}"),
     }
 }
 

@@ -11,10 +11,12 @@ use highwater_types::batch::{Record, records};
 use highwater_types::{Offset, OffsetRange, TopicName};
 
 use super::commands::refusal;
-use super::{Bound, FetchLimits, Fetched, SourceResult, Trouble, translate};
+use super::{Bound, FetchLimits, Fetched, SourceError, SourceResult, Trouble, translate};
 use crate::{ApiError, Result, Service};
 
 const PART_BYTES: usize = 4 << 20;
+/// The longest pause for the limit on the rate, which must end before the request times out.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 impl Service {
     pub(crate) async fn read_mirror_comparison(
@@ -39,7 +41,15 @@ impl Service {
         let mut wanted = OffsetRange::new(offset(request.from).max(marks.log_start).min(until), until);
         let fetched = self.fetch_part(&mirror, &topic.name, copy.source_id, request.partition, &mut wanted).await;
         let mut result = v1::MirrorComparison { next: until.get(), until: until.get(), ..Default::default() };
-        let Some(fetched) = fetched.map_err(refusal)? else { return Ok(result) };
+        let fetched = match fetched {
+            Ok(Some(fetched)) => fetched,
+            Ok(None) => return Ok(result),
+            // This concerns one partition, so the others can still be compared.
+            Err(error) if matches!(error.kind, Trouble::Moved | Trouble::Denied) => {
+                return Ok(v1::MirrorComparison { difference: format!("it cannot be compared: {error}"), ..result });
+            }
+            Err(error) => return Err(refusal(error)),
+        };
         let from = ReadFrom {
             from: wanted.start,
             bytes_max: PART_BYTES,
@@ -81,20 +91,20 @@ impl Service {
         let link = self.mirrors.link(mirror);
         let (address, place) =
             link.layout(Some(vec![topic.to_string()])).await?.0.locate(topic.as_str(), id, partition)?;
-        let missing = || Trouble::Invalid.with("the answer lacks the partition");
+        let missing = SourceError::lacking;
         let start =
             link.offsets(Bound::Start, &[Ok((address.clone(), place.clone()))]).await.pop().ok_or_else(missing)??;
         wanted.start = wanted.start.max(start).min(wanted.end);
         if wanted.is_empty() {
             return Ok(None);
         }
-        let (from, limits) = ([(place, wanted.start)], FetchLimits { bytes: PART_BYTES, wait: Duration::ZERO });
-        match link
-            .call(&address, &from[..], move |broker, from| broker.fetch(from, limits))
-            .await?
-            .pop()
-            .ok_or_else(missing)?
-        {
+        let rate = usize::try_from(mirror.config.rate).ok().filter(|rate| *rate > 0).unwrap_or(usize::MAX);
+        let (from, limits) =
+            ([(place, wanted.start)], FetchLimits { bytes: PART_BYTES.min(rate), wait: Duration::ZERO });
+        let mut answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await?;
+        let bytes: usize = answer.iter().flatten().map(|fetched| fetched.batches.len()).sum();
+        tokio::time::sleep(Duration::from_millis((bytes.saturating_mul(1_000) / rate) as u64).min(PAUSE_MAX)).await;
+        match answer.pop().ok_or_else(missing)? {
             Err(error) if error.kind == Trouble::OutOfRange => Ok(Some(Fetched::default())),
             fetched => fetched.map(Some),
         }

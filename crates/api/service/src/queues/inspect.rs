@@ -88,6 +88,7 @@ impl Service {
     /// Lists the next messages of a queue group without leasing them.
     pub(crate) async fn peek_queue(&self, request: v1::PeekQueueRequest) -> Result<v1::PeekQueueResponse> {
         let request = &request;
+        self.check_not_on_standby(self.router.topic(&TopicName::new(&request.topic)?)?.id)?;
         let max = messages_max(request.messages_max, request.with_records);
         let peek = |led: LedPartition| async move { led.peek(request, max).await };
         let merge = |answers: Vec<v1::PeekQueueResponse>| {

@@ -126,6 +126,7 @@ impl Service {
         // Sorted, so that the same request always gets the same error first.
         settings.sort_unstable();
         crate::streams::check_topic_name(&name, &settings)?;
+        self.check_own_topic(&name)?;
         let create =
             CreateTopic { name: check_name(&name)?, partitions, replicas, settings, is_validate_only: validate_only };
         let command = match self.are_chosen(&nodes)? {

@@ -28,6 +28,7 @@ use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName
 use tokio::sync::{mpsc, oneshot};
 
 use crate::history::Seen;
+use crate::tunnels::Tunnels;
 
 const PROTOCOL: Protocol = Protocol {
     port: highwater_net::Port::GRPC,
@@ -144,6 +145,7 @@ type Pending = BoxFuture<'static, Result<Response, Response>>;
 pub struct Front {
     pub client: Client,
     pub guest: Guest,
+    pub tunnels: Tunnels,
     router: Router,
     controller: ControllerHandle,
     budget: ByteBudget,
@@ -159,11 +161,12 @@ impl Front {
             audit_topic: None,
             transaction_timeout_max: Duration::MAX,
             clock,
-            resources,
+            resources: resources.clone(),
         };
         let host = Host::default();
         let client = host.open(node, options).node_client(&PROTOCOL);
-        Self { client, guest: host.tunnel_guest(&PROTOCOL), router, controller, budget }
+        let (guest, tunnels) = (host.tunnel_guest(&PROTOCOL), Tunnels::new(host, resources, node.peers().clone()));
+        Self { client, guest, tunnels, router, controller, budget }
     }
 
     /// Answers calls until all clients are gone.

@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::front::Front;
 use crate::network::{Machine, Network};
 use crate::trace::note;
+use crate::tunnels::Tunnels;
 
 pub const START_MS: i64 = 1_700_000_000_000;
 pub const DATA: &str = "/data";
@@ -93,6 +94,7 @@ pub struct Entrance {
     pub controller: ControllerHandle,
     pub client: Client,
     pub guest: Guest,
+    pub tunnels: Tunnels,
     pub calls: Transactions,
 }
 
@@ -107,6 +109,7 @@ impl Entrance {
             controller,
             client: front.client.clone(),
             guest: front.guest.clone(),
+            tunnels: front.tunnels.clone(),
             calls,
         }
     }

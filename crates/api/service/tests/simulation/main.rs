@@ -21,6 +21,7 @@ mod history;
 mod host;
 mod links;
 mod lost_write;
+mod mirror;
 mod network;
 mod panics;
 mod peers;
@@ -30,6 +31,7 @@ mod tiered;
 mod trace;
 mod transactions;
 mod translation;
+mod tunnels;
 mod watchdog;
 mod workload;
 mod world;
@@ -174,6 +176,17 @@ fn a_restore_that_is_interrupted_at_any_step_can_be_repeated() {
 fn a_restored_cluster_survives_a_crash_at_any_step_of_its_first_start() {
     run_seeds(ONE, restore::first_start_is_interrupted, 1);
     run_seeds(THREE, restore::first_start_is_interrupted, 1);
+}
+
+#[test]
+fn a_mirror_is_promoted_after_faults_on_both_sides() {
+    run_seeds(ONE, mirror::promoted, 2);
+    run_seeds(THREE, mirror::promoted, 2);
+}
+
+#[test]
+fn a_mirror_fails_over_during_faults() {
+    run_seeds(THREE, mirror::failed_over, 2);
 }
 
 /// Runs a schedule with `count` seeds, or with those that the environment names.

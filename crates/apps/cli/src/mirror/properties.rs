@@ -11,6 +11,10 @@ use highwater_types::text_file;
 use crate::console::remark;
 use crate::error::CliError;
 
+/// The properties that only librdkafka has, in whose files a backslash is an ordinary character.
+const LITERAL: [&str; 5] =
+    ["sasl.username", "sasl.password", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location"];
+
 pub(super) fn login(path: &Path) -> Result<MirrorLogin, CliError> {
     let refused = |reason: String| CliError::Usage(format!("cannot use {}: {reason}", path.display()));
     let mut properties = parse(&std::fs::read(path).and_then(text_file::decode).map_err(|it| refused(it.to_string()))?);
@@ -27,6 +31,10 @@ fn parse(text: &str) -> BTreeMap<String, String> {
     let (mut properties, mut lines) = (BTreeMap::new(), text.lines().map(str::trim_start));
     while let Some(first) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        if let Some((name, value)) = first.split_once('=').filter(|(name, _)| LITERAL.contains(&name.trim())) {
+            properties.insert(name.trim().to_owned(), value.trim().to_owned());
             continue;
         }
         let mut line = first.to_owned();
@@ -110,6 +118,9 @@ fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, 
             &["ssl.keystore.location", "ssl.certificate.location"],
         )?;
         let key = pem(&["ssl.keystore.key", "ssl.key.pem"], &["ssl.key.location"])?;
+        if key.contains("ENCRYPTED") || store.contains("ENCRYPTED") {
+            return Err("the private key is encrypted; decrypt it with 'openssl pkey -in FILE'".to_owned());
+        }
         (login.key, login.certificate) = (if key.is_empty() { store.clone() } else { key }, store);
     }
     Ok(login)
@@ -119,8 +130,8 @@ fn read_pem(path: &str) -> Result<String, String> {
     let bytes = std::fs::read(path).map(text_file::decode_pem).map_err(|error| format!("{path}: {error}"))?;
     String::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN")).ok_or_else(|| {
         format!(
-            "{path} is not in PEM; convert a trust store with 'keytool -list -rfc -keystore FILE', and a key store in \
-             PKCS #12 with 'openssl pkcs12 -nodes -in FILE'"
+            "{path} is not in PEM; convert a trust store with 'keytool -list -rfc -keystore FILE', and a key store with \
+             'keytool -importkeystore -srckeystore FILE -destkeystore key.p12' and 'openssl pkcs12 -nodes -in key.p12'"
         )
     })
 }
@@ -137,5 +148,6 @@ mod tests {
         let [java, c] = [java, c].map(|text| take_login(&mut parse(text)).unwrap());
         assert_eq!((java.tls, java.user.as_str(), java.password.as_str()), (true, "ann", "x username=y;"));
         assert_eq!(java, c);
+        assert_eq!(parse("sasl.password=a\\n\\\nnext=1")["sasl.password"], "a\\n\\");
     }
 }

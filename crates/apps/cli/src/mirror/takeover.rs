@@ -11,6 +11,7 @@ use super::report::{Status, lag};
 use crate::console::remark;
 use crate::error::CliError;
 use crate::output::OutputArgs;
+use crate::signals::Signals;
 use crate::text::{count, parse_duration};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -19,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct TakeoverArgs {
     #[command(flatten)]
     pub(super) selection: Selection,
-    /// How long to wait; a promotion is cancelled after that
+    /// How long to wait; a promotion is cancelled after that, or by Ctrl-C
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
     timeout: Duration,
 }
@@ -39,26 +40,26 @@ fn has(mirror: &Mirror, states: &[&str]) -> bool {
 impl TakeoverArgs {
     pub(super) async fn run(&self, admin: &Admin, action: MirrorAction, accept_loss: bool) -> Result<(), CliError> {
         let Selection { name, topics, dry_run, output } = &self.selection;
-        let before = self.selected(admin).await?;
+        let (before, mut signals) = (self.selected(admin).await?, Signals::listen()?);
         let changed = admin.steer_mirror(name, action, topics, accept_loss, *dry_run).await?;
         if *dry_run || action == MirrorAction::FailOver {
-            let verb = if *dry_run { "would open" } else { "opening" };
-            remark(format_args!(
-                "{verb} {}; the mirror is {} behind",
-                count(changed.len(), "topic"),
-                lag(before.lag_ms)
-            ));
+            let (verb, topics) = (if *dry_run { "would open" } else { "opening" }, count(changed.len(), "topic"));
+            let when = if action == MirrorAction::Promote { " once the source is quiet and all is copied" } else { "" };
+            remark(format_args!("{verb} {topics}{when}; the copy is {} behind", lag(before.lag_ms)));
         }
         if *dry_run {
             return output.print(&Status::new(before, true));
         }
-        if let Ok(waited) = tokio::time::timeout(self.timeout, self.wait(admin, &["promoting", "opening"])).await {
-            waited?;
-        } else if action == MirrorAction::Promote {
+        let waited = signals.interrupt(self.wait(admin, &["promoting", "opening"]));
+        let waited = tokio::time::timeout(self.timeout, waited).await;
+        // A promotion that nobody waits for would open the topics whenever the source pauses.
+        if action == MirrorAction::Promote && matches!(waited, Err(_) | Ok(Err(CliError::Interrupted))) {
             admin.steer_mirror(name, MirrorAction::Cancel, &[], false, false).await?;
+        } else if let Ok(waited) = waited {
+            waited?;
         }
         // Whatever has passed the promotion opens without the source.
-        let after = match tokio::time::timeout(self.timeout, self.wait(admin, &["opening"])).await {
+        let after = match tokio::time::timeout(self.timeout, signals.interrupt(self.wait(admin, &["opening"]))).await {
             Ok(after) => after?,
             Err(_) => {
                 return Err(CliError::NotYet {
@@ -78,7 +79,12 @@ impl TakeoverArgs {
 
     async fn selected(&self, admin: &Admin) -> Result<Mirror, CliError> {
         let (mut mirror, named) = (status(admin, &self.selection.name).await?, &self.selection.topics);
-        mirror.topics.retain(|topic| named.is_empty() || named.contains(&topic.name));
+        if !named.is_empty() {
+            mirror.topics.retain(|topic| named.contains(&topic.name));
+            mirror.omissions.clear();
+            mirror.lag_records = mirror.topics.iter().map(|topic| topic.lag_records).sum();
+            mirror.lag_ms = mirror.topics.iter().try_fold(0, |most, topic| Some(topic.lag_ms?.max(most)));
+        }
         Ok(mirror)
     }
 
@@ -105,6 +111,10 @@ pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: 
         return Err(CliError::NotThere(format!("mirror '{name}' has no topic '{unknown}'")));
     }
     for topic in mirror.topics.iter().filter(|topic| named.is_empty() || named.contains(&topic.name)) {
+        if topic.state == "failed" {
+            differences
+                .push(format!("topic '{}' is no longer copied; see 'highwater mirror status {name}'", topic.name));
+        }
         for number in topic.partitions.iter().map(|partition| partition.partition) {
             let mut last: Option<MirrorComparison> = None;
             while last.as_ref().is_none_or(|last| last.next < last.until) {
@@ -117,6 +127,7 @@ pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: 
             }
         }
     }
+    mirror.problems.iter().for_each(|problem| remark(&problem.text));
     let text = format!("equal records: {equal}; removed by compaction or consumers on one side: {removed}");
     output.done(text, &json!({"equal_records": equal, "removed_records": removed, "differences": differences}))?;
     match differences.is_empty() {

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
+use highwater_metadata::QueueRetention;
 use highwater_storage::EntryKind;
 use highwater_types::{Offset, OffsetRange, Term};
 
@@ -17,6 +18,11 @@ impl PartitionHandle {
     /// Returns the end of the source's log while the queues follow those of another cluster.
     pub fn source_end(&self) -> Option<Offset> {
         self.queues.with_image(QueuesImage::source_end)
+    }
+
+    /// Returns the first offset whose record a queue group still needs.
+    pub fn needed_by_queues(&self) -> Option<Offset> {
+        self.queues.done_below(&QueueRetention::Interest)
     }
 
     /// Returns the committed state of the queues, for a standby.

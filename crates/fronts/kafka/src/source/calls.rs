@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_service::mirrors::{
-    Bound, Broker, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceResult, SourceSetting, TopicLayout,
-    Trouble,
+    Bound, Broker, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceError, SourceResult, SourceSetting,
+    TopicLayout, Trouble,
 };
 use highwater_types::{AccessRule, Offset, Operation, TopicId};
 
+use super::checked;
 use super::connection::Connection;
-use super::{checked, lacking};
 use crate::acls;
 use crate::api::Api;
 use crate::describe_configs::TOPIC;
@@ -63,7 +63,7 @@ impl Broker for Connection {
                 body.bool(false);
             };
             let mut found = self.call(Api::DescribeConfigs, version, write, read_settings).await?;
-            Ok(topics.iter().map(|topic| found.remove(topic).unwrap_or_else(|| Err(lacking()))).collect())
+            Ok(topics.iter().map(|topic| found.remove(topic).unwrap_or_else(|| Err(SourceError::lacking()))).collect())
         })
     }
 
@@ -167,7 +167,7 @@ fn read_layout(body: &mut Reader, version: i16) -> Result<Layout, Malformed> {
         let is_whole = (0..).zip(&partitions).all(|(expected, (number, _))| *number == expected);
         let topic =
             TopicLayout { id, is_internal, is_forbidden, leaders: partitions.into_iter().map(|it| it.1).collect() };
-        let found = checked(code).and_then(|()| is_whole.then_some(topic).ok_or_else(lacking));
+        let found = checked(code).and_then(|()| is_whole.then_some(topic).ok_or_else(SourceError::lacking));
         Ok((code != KafkaCode::UNKNOWN_TOPIC_OR_PARTITION.number()).then_some((name, found)))
     })?;
     Ok(Layout { cluster, brokers: brokers.into_iter().collect(), topics: topics.into_iter().flatten().collect() })

@@ -20,6 +20,8 @@ const GREETING_BYTES_MAX: usize = 64 << 10;
 const ANSWER_BYTES_MAX: usize = 112 << 20;
 /// Memory for an answer is reserved in steps of this size, as its bytes arrive.
 const STEP_BYTES: usize = 9 << 20;
+/// The first two bytes with which a server refuses a connection that does not use TLS.
+const TLS_ALERT: usize = 0x1503;
 /// The most elements in all arrays of an answer.
 const ELEMENTS_MAX: usize = 1 << 20;
 
@@ -39,6 +41,11 @@ impl Connection {
             ConnectError::Tcp(error) => Trouble::Unreachable.with(error.to_string()),
             ConnectError::Tls(_) => Trouble::Login.with(error.to_string()),
         })?;
+        Self::greet(stream, login).await
+    }
+
+    /// Asks for the versions, and logs in.
+    pub(super) async fn greet(stream: Stream, login: &SourceLogin) -> SourceResult<Self> {
         let mut connection =
             Self { stream, versions: BTreeMap::new(), correlation: 0, answer_bytes_max: GREETING_BYTES_MAX };
         let read = |body: &mut Reader| Ok((body.i16()?, body.array(|it| Ok((it.i16()?, (it.i16()?, it.i16()?))))?));
@@ -88,6 +95,9 @@ impl Connection {
         self.stream.write_all(&[&length.to_be_bytes(), request].concat()).await?;
         self.stream.flush().await?;
         let (length, mut answer) = (self.stream.read_u32().await? as usize, BytesMut::new());
+        if length >> 16 == TLS_ALERT {
+            return Err(io::Error::other("the port uses TLS"));
+        }
         if length > self.answer_bytes_max {
             return Err(io::Error::other(format!("it announces an answer of {length} bytes, which no broker would")));
         }

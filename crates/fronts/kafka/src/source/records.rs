@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use highwater_service::FetchTopic;
-use highwater_service::mirrors::{Bound, FetchLimits, Fetched, Place, SourceResult};
+use highwater_service::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult};
 use highwater_types::{Offset, ProducerId};
 
+use super::checked;
 use super::connection::Connection;
-use super::{checked, lacking};
 use crate::api::Api;
 use crate::wire::{Malformed, Reader};
 
@@ -50,7 +50,7 @@ fn in_order<'a, T>(
     let mut found: BTreeMap<FetchTopic, BTreeMap<i32, _>> = BTreeMap::new();
     answered.into_iter().for_each(|(topic, partitions)| found.entry(topic).or_default().extend(partitions));
     let mut take = |place: &Place| found.get_mut(&name_of(place, has_ids))?.remove(&small(place.partition));
-    places.map(|place| take(place).unwrap_or_else(|| Err(lacking()))).collect()
+    places.map(|place| take(place).unwrap_or_else(|| Err(SourceError::lacking()))).collect()
 }
 
 impl Connection {
@@ -63,7 +63,7 @@ impl Connection {
         let partition = |body: &mut Reader| {
             let (number, code, _time, offset, _epoch) =
                 (body.i32()?, body.i16()?, body.i64()?, body.i64()?, body.i32()?);
-            Ok((number, checked(code).and_then(|()| Offset::from_wire(offset).ok_or_else(lacking))))
+            Ok((number, checked(code).and_then(|()| Offset::from_wire(offset).ok_or_else(SourceError::lacking))))
         };
         let answered = self.call(
             Api::ListOffsets,
@@ -135,7 +135,7 @@ impl Connection {
         let version = self.version(Api::DescribeLogDirs, 1, 2)?;
         let partition = |body: &mut Reader| {
             let (number, size, _lag, _is_future) = (body.i32()?, body.i64()?, body.i64()?, body.bool()?);
-            Ok((number, u64::try_from(size).map_err(|_| lacking())))
+            Ok((number, u64::try_from(size).map_err(|_| SourceError::lacking())))
         };
         let directory = |body: &mut Reader| {
             let _code_and_path = (body.i16()?, body.text()?);
@@ -172,7 +172,7 @@ fn read_fetch(body: &mut Reader, version: i16) -> Result<(i16, Answered<Fetched>
             [Some(high_watermark), Some(last_stable), log_start] => {
                 Ok(Fetched { batches, log_start: log_start.unwrap_or_default(), last_stable, high_watermark, aborted })
             }
-            _ => Err(lacking()),
+            _ => Err(SourceError::lacking()),
         };
         Ok((number, checked(code).and(fetched)))
     };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use highwater_types::{AccessRule, FeatureLevel, TopicName};
 
 use super::{access, done, unchanged};
-use crate::mirror::{MIRRORS_MAX, Mirror, MirrorCommand, MirrorConfig, Mirrored, Stage};
+use crate::mirror::{MIRRORS_MAX, Mirror, MirrorCommand, MirrorConfig, Mirrored, Stage, inverse};
 use crate::{CommandError, Context, Decision, MetadataImage, MetadataRecord, Topic};
 
 pub(super) fn decide(
@@ -37,7 +37,9 @@ pub(super) fn decide(
             let copy = topics::copy(image, mirror, *topic).filter(|_| mirror.is_standby);
             done(copy.map(|(topic, _)| super::topics::deletion(image, topic)).unwrap_or_default())
         }
-        MirrorCommand::Fail { topic, reason } => done(stages::fail(image, mirror, *topic, Some(reason))),
+        MirrorCommand::Fail { topic, reason, is_skippable } => {
+            done(stages::fail(image, mirror, *topic, Some((reason, *is_skippable))))
+        }
         MirrorCommand::NoteMissedTombstones { topic } => done(stages::fail(image, mirror, *topic, None)),
         MirrorCommand::Close { topics } => done(stages::close(image, mirror, topics)),
         MirrorCommand::Open { ends } => done(stages::open(image, mirror, ends)),
@@ -53,7 +55,9 @@ pub(super) fn decide(
 pub(super) fn check_others(image: &MetadataImage, records: &[MetadataRecord]) -> Result<(), CommandError> {
     let standby = image.standby();
     for record in records {
-        if let Some(mirror) = standby.filter(|mirror| mirror.is_definition(image, record)) {
+        if let Some(mirror) =
+            standby.filter(|mirror| mirror.is_definition(image, record) || deletes_copy(image, record))
+        {
             let reason = "this cluster is a standby, and takes its users, permissions, queues and exchanges from the \
                           source; change them there, or run 'highwater mirror failover'";
             return Err(refusal(&mirror.name, reason));
@@ -74,11 +78,20 @@ pub(super) fn check_others(image: &MetadataImage, records: &[MetadataRecord]) ->
     Ok(())
 }
 
+/// Returns whether a record deletes a topic that is being copied whole. Programs delete queues and streams as they run, and
+/// one that does so on a standby has the wrong address.
+fn deletes_copy(image: &MetadataImage, record: &MetadataRecord) -> bool {
+    let MetadataRecord::TopicDeleted { topic } = record else { return false };
+    let copy = image.topic_by_id(*topic).and_then(|topic| topic.as_copy());
+    copy.is_some_and(|copy| copy.stage != Stage::Failed && !copy.may_lack_tombstones)
+}
+
+const fn is_of_logins(record: &MetadataRecord) -> bool {
+    use MetadataRecord::{AccessKeySet, RuleAdded, SigningKeySet, TokenSet, UserSet};
+    matches!(record, UserSet(_) | RuleAdded(_) | TokenSet(_) | AccessKeySet(_) | SigningKeySet(_))
+}
+
 fn create(image: &MetadataImage, new: &Mirror) -> Result<Decision, CommandError> {
-    let is_of_logins = |record: &MetadataRecord| {
-        use MetadataRecord::{AccessKeySet, RuleAdded, SigningKeySet, TokenSet, UserSet};
-        matches!(record, UserSet(_) | RuleAdded(_) | TokenSet(_) | AccessKeySet(_) | SigningKeySet(_))
-    };
     let reason = if new.name.len() > 128 || TopicName::new(&new.name).is_err() {
         "a name must have 1 to 128 letters, digits, '.', '_' and '-'".to_owned()
     } else if image.mirror(&new.name).is_some() {
@@ -87,9 +100,15 @@ fn create(image: &MetadataImage, new: &Mirror) -> Result<Decision, CommandError>
         format!("the cluster has reached the limit of {MIRRORS_MAX} mirrors; delete unused ones")
     } else if let Some(other) = image.standby().or(image.mirrors().next().filter(|_| new.is_standby)) {
         format!("a standby has only one mirror, and this cluster has '{}'; delete that first", other.name)
-    } else if new.is_standby && !new.definitions(image).iter().all(is_of_logins) {
-        "a standby must have no queues, exchanges, webhooks, quotas or group settings of its own; use an empty cluster"
-            .to_owned()
+    } else if let Some(own) = new.definitions(image).iter().find(|record| new.is_standby && !is_of_logins(record)) {
+        let what = match own {
+            MetadataRecord::QuotaSet(_) => "quotas",
+            MetadataRecord::GroupConfigured { .. } => "settings of groups",
+            MetadataRecord::WebhookSet(_) => "webhooks",
+            MetadataRecord::SqsQueueSet(_) => "SQS queues",
+            _ => "virtual hosts, exchanges, policies, AMQP queues or SNS topics",
+        };
+        format!("a standby takes its {what} from the source, and this cluster has its own; delete them first")
     } else {
         check_config(&new.name, &new.config)?;
         return done(vec![set(new.clone())]);
@@ -116,6 +135,13 @@ fn remove(image: &MetadataImage, mirror: &Mirror, deletes_topics: bool) -> Resul
                 return Err(refusal(&mirror.name, reason));
             }
         }
+    }
+    // The cluster can then be a standby again. Its logins stay, or it might be open to everybody.
+    if deletes_topics && image.standby().is_some() {
+        let mut rest = image.clone();
+        records.iter().for_each(|record| rest.replay(record));
+        let others = mirror.definitions(&rest).into_iter().rev().filter(|record| !is_of_logins(record));
+        records.extend(others.filter_map(|record| inverse(&record)));
     }
     done(records)
 }

@@ -26,6 +26,8 @@ pub enum MirrorCommand {
     Fail {
         topic: TopicId,
         reason: String,
+        /// True if it can go on without some records.
+        is_skippable: bool,
     },
     NoteMissedTombstones {
         topic: TopicId,
@@ -56,7 +58,7 @@ oneof! {
         Steer(steering) = 4,
         Follow(topic) = 5,
         Discard { topic = 1 } = 6,
-        Fail { topic = 1, reason = 2 } = 7,
+        Fail { topic = 1, reason = 2, is_skippable = 3 } = 7,
         NoteMissedTombstones { topic = 1 } = 8,
         Close { topics = 1 } = 9,
         Open { ends = 1 } = 10,

@@ -118,7 +118,7 @@ fn for_copies(
 }
 
 /// Returns the record that undoes a definition.
-fn inverse(record: &MetadataRecord) -> Option<MetadataRecord> {
+pub(crate) fn inverse(record: &MetadataRecord) -> Option<MetadataRecord> {
     Some(match record.clone() {
         MetadataRecord::UserSet(user) => MetadataRecord::UserRemoved { name: user.name },
         MetadataRecord::RuleAdded(rule) => MetadataRecord::RuleRemoved(rule),

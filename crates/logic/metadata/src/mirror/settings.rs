@@ -56,6 +56,8 @@ impl TakenSettings {
             (_, Ok(value)) if value == TopicSettings::default().get(setting) => return None,
             (Setting::CleanupPolicy, _) if text.is_empty() => return None,
             _ if setting.definition().unit == Unit::Unused => return None,
+            // Kafka 4 sets this value for the whole cluster by itself.
+            (Setting::MinInsyncReplicas, _) if text == "1" => return None,
             (Setting::MinInsyncReplicas, _) => return Some("every write waits for a majority of the replicas"),
             (Setting::UncleanLeaderElectionEnable, _) => return Some("a replica that lacks records never leads"),
             (Setting::FlushMessages | Setting::FlushMs, _) => return Some("a copy is synced before it is served"),
@@ -96,7 +98,7 @@ mod tests {
             ("cleanup.policy", "compact", false),
             ("confluent.tier.enable", "true", false),
             ("max.message.bytes", "104857600", false),
-            ("min.insync.replicas", "1", true),
+            ("min.insync.replicas", "1", false),
             ("retention.ms", "86400000", true),
             ("segment.bytes", "1073741824", true),
             ("unclean.leader.election.enable", "true", false),

@@ -10,6 +10,8 @@ pub(super) enum Location {
     At(NodeId),
     Unknown,
     Gone,
+    /// This cluster is a standby, on which no queue has a host.
+    OnStandby,
 }
 
 impl Service {
@@ -19,6 +21,7 @@ impl Service {
         let id = match address {
             Address::Replies { node, .. } => return Location::At(node),
             Address::Partition { id } => id,
+            Address::Queue { .. } if image.standby().is_some() => return Location::OnStandby,
             Address::Queue { id } => match image.topology().queue_by_id(id).map(|queue| &queue.home) {
                 Some(Home::Topic(topic)) => TopicPartition { topic: *topic, partition: PartitionId::new(0) },
                 Some(Home::Memory { node, .. }) => return Location::At(*node),

@@ -10,9 +10,8 @@ use tokio::time::Instant;
 
 use super::partition::{Step, store};
 use super::{Copier, Key, TICK};
-use crate::mirrors::findings::DELETED_EARLY;
 use crate::mirrors::link::Link;
-use crate::mirrors::translate::{Cursor, Rules, Translated, translate};
+use crate::mirrors::translate::{Cursor, Rules, Stop, Translated, translate};
 use crate::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult, Trouble};
 use crate::{ApiError, Service};
 
@@ -72,8 +71,7 @@ struct Brought {
 
 enum Setback {
     Passing(SourceError),
-    /// The topic cannot be copied any further, for this reason.
-    Final(String),
+    Final(Stop),
 }
 
 impl Copier {
@@ -104,10 +102,8 @@ impl Copier {
                 let (cursor, key) = (std::mem::take(&mut **cursor), (*id, part.number));
                 let is_excused = part.topic.mirrored.as_ref().is_some_and(|copy| time < copy.skips_until);
                 let may_skip = part.terms.may_skip || is_excused || cursor.next == Offset::ZERO;
-                wanted.push((
-                    part.served,
-                    Wanted { key, place: place.clone(), cursor, rules: part.terms.rules, may_skip },
-                ));
+                let rules = Rules { skips_unusable: is_excused, ..part.terms.rules };
+                wanted.push((part.served, Wanted { key, place: place.clone(), cursor, rules, may_skip }));
                 part.step = Step::Fetching;
             }
         }
@@ -147,10 +143,10 @@ impl Copier {
             _ if !part.stage.copies() => part.step = Step::Unprepared,
             Ok(brought) => self.start_store(address.to_owned(), key, at, brought),
             Err(Setback::Passing(error)) => self.set_back(key, error),
-            Err(Setback::Final(reason)) => {
+            Err(Setback::Final(Stop { reason, is_skippable })) => {
                 part.step = Step::Busy;
                 let reason = format!("in partition {}, {reason}", key.0.partition);
-                let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone() };
+                let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone(), is_skippable };
                 let (service, name) = (self.service.clone(), self.mirror.name.clone());
                 // If this is lost, the next attempt finds the same reason.
                 let reported = async move { service.change_mirror(&name, command).await };
@@ -166,7 +162,11 @@ impl Copier {
         let Some(part) = self.part(key) else { return };
         // The queues of a standby must have their copies of old messages first, so its start follows with them.
         let start = Some(log_start.min(cursor.next)).filter(|_| part.terms.follows_start && !is_standby);
-        let start = start.filter(|start| *start > part.handle.watermarks().log_start);
+        let log_start = part.handle.watermarks().log_start;
+        // What the queues here have not finished stays, as it does past retention.
+        let start =
+            start.filter(|start| *start > log_start).map(|it| part.handle.needed_by_queues().unwrap_or(it).min(it));
+        let start = start.filter(|start| *start > log_start);
         let (handle, term, is_empty) = (part.handle.clone(), part.term, batches.is_empty());
         let finish = move |copier: &mut Self| {
             let Some(part) = copier.part(key) else { return };
@@ -228,7 +228,13 @@ async fn fetch(
     let (keys, from): (Vec<_>, Vec<_>) = wanted.iter().map(|it| (it.key, (it.place.clone(), it.cursor.from))).unzip();
     let answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await;
     let (mut answers, now) = (answer.unwrap_or_else(|error| vec![Err(error); keys.len()]), service.clock.now());
-    answers.resize(keys.len(), Err(Trouble::Invalid.with("the answer lacks the partition")));
+    answers.resize(keys.len(), Err(SourceError::lacking()));
+    // A source that has lost exactly the last record of the copy accepts its offset.
+    for (answer, wanted) in answers.iter_mut().zip(&wanted) {
+        if answer.as_ref().is_ok_and(|fetched| fetched.high_watermark < wanted.cursor.next) {
+            *answer = Err(Trouble::OutOfRange.with("the source ends before the copy"));
+        }
+    }
     let bytes = answers.iter().flatten().map(|fetched| fetched.batches.len()).sum();
     let is_outside = |answer: &SourceResult<Fetched>| answer.as_ref().is_err_and(|it| it.kind == Trouble::OutOfRange);
     let outside = from.into_iter().zip(&answers).filter(|(_, answer)| is_outside(answer));
@@ -272,7 +278,7 @@ fn move_into_range(
             "the source ends at offset {end}, and the copy at {next}; the source has lost records, as after an unclean election"
         )
     } else if next < start && !may_skip {
-        format!("the source has deleted the offsets {next} to {} {DELETED_EARLY}", start.saturating_sub(1))
+        format!("the source has deleted the offsets {next} to {} before they were copied", start.saturating_sub(1))
     } else {
         let translated = Translated { cursor: Cursor { from: start, check: None, ..cursor }, ..Translated::default() };
         return (cursor.from < start).then_some(Ok(Brought {
@@ -282,5 +288,5 @@ fn move_into_range(
             source_end: None,
         }));
     };
-    Some(Err(Setback::Final(reason)))
+    Some(Err(Setback::Final(Stop { reason, is_skippable: next <= end })))
 }

@@ -33,6 +33,8 @@ pub(super) struct Part {
     pub(super) is_adopting: bool,
     pub(super) revision: Option<u64>,
     pub(super) queues_due: Instant,
+    /// When they last changed at the source.
+    pub(super) queues_changed_at: Instant,
 }
 
 pub(super) enum Step {
@@ -117,6 +119,7 @@ impl Part {
             is_adopting: false,
             revision: None,
             queues_due: now,
+            queues_changed_at: now,
         }
     }
 
@@ -143,6 +146,7 @@ impl Terms {
                 source_removes: source.is_compacted() || source.frees_records(),
                 copy_removes: topic.settings.frees_records(),
                 is_stream: source.stream_name().is_some(),
+                skips_unusable: false,
             },
             may_skip: source.frees_records() || retention(&source) == (None, None),
             follows_start: retention(&source) == retention(&topic.settings),

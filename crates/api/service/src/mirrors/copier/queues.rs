@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_groups::queue::QueuesImage;
+use highwater_metadata::mirror::Stage;
 use highwater_runtime::blocking;
 use highwater_types::{Offset, Timestamp};
 
@@ -15,6 +16,8 @@ use crate::mirrors::{SourceResult, Trouble};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The queues of a partition are sent whole when they have changed, so large ones are asked for less often.
 const BYTES_PER_MS: usize = 4 << 10;
+/// The time without a change of its queues after which a source counts as having no workers.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 4_096;
 
 impl Copier {
@@ -60,6 +63,11 @@ impl Copier {
         let bytes = state.image.as_ref().map_or(0, bytes::Bytes::len);
         part.queues_due = now + POLL_INTERVAL.max(Duration::from_millis((bytes / BYTES_PER_MS) as u64));
         part.is_adopting = true;
+        if part.revision.is_some_and(|known| known != state.revision) {
+            part.queues_changed_at = now;
+        }
+        // A promotion waits until the queues count as current, and so until the workers of the source have stopped.
+        let is_current = part.stage != Stage::Promoting || now >= part.queues_changed_at + QUIET_TIME;
         let (handle, term, follows_start) = (part.handle.clone(), part.term, part.terms.follows_start);
         let adopted = async move {
             let mut is_complete = true;
@@ -88,7 +96,8 @@ impl Copier {
             let Some(part) = copier.part(key) else { return };
             (part.is_adopting, part.revision) = (false, revision.clone().ok().flatten());
             copier.note(key.0, |progress| match revision {
-                Ok(_) => progress.queues_at = Some(asked_at),
+                Ok(_) if is_current => progress.queues_at = Some(asked_at),
+                Ok(_) => {}
                 Err(error) => progress.fail(now, error),
             });
         });

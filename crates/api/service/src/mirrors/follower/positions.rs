@@ -4,8 +4,10 @@
 //! never lies beyond the end of the copy, and never undoes what the group has read here.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
+use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Timestamp};
 
@@ -17,6 +19,8 @@ use crate::mirrors::{Position, SourceResult, Trouble};
 const RECHECK_MS: u64 = 3_600_000;
 /// For how long a commit at the source is reported for a group that has members here.
 const SPLIT_MS: u64 = 30_000;
+/// For how long a commit at the source holds up a promotion. Clients commit every five seconds by default.
+const READING_MS: u64 = 6_000;
 
 type Partition = (String, u32);
 
@@ -30,6 +34,8 @@ struct Group {
     has_moved: bool,
     /// When its position at the source last changed although it had members here.
     split_at: Option<Timestamp>,
+    /// When its position in each topic last changed at the source.
+    read_at: BTreeMap<String, Timestamp>,
 }
 
 /// A position as the last round has left it.
@@ -85,6 +91,13 @@ impl Positions {
         }
         self.0.retain(|name, _| result.is_err() || listed.contains(name));
         result
+    }
+
+    /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
+    pub(super) fn last_reader(&self, now: Timestamp, topics: &[&Arc<Topic>]) -> Option<&String> {
+        let is_recent = |at: &Timestamp| *at <= now && now.ms_since(*at) < READING_MS;
+        let reads = |group: &Group| topics.iter().any(|it| group.read_at.get(it.name.as_str()).is_some_and(is_recent));
+        self.0.iter().find(|(_, group)| reads(group)).map(|(name, _)| name)
     }
 
     /// Returns the state of each group, and the groups that read on both sides.
@@ -164,8 +177,9 @@ impl Group {
                 (self.seen.get(&key(position)).copied(), ours.get(&key(position)).copied(), position.offset.get());
             let Some(target) = target(position) else { continue };
             let is_written = !has_members && is_due(last, source, target, ours);
-            if has_members && last.is_some_and(|last| last.source != source && last.written.is_none()) {
-                self.split_at = Some(now);
+            if let Some(last) = last.filter(|last| last.source != source) {
+                self.read_at.insert(position.topic.clone(), now);
+                self.split_at = (has_members && last.written.is_none()).then_some(now).or(self.split_at);
             }
             seen.insert(
                 key(position),

@@ -40,9 +40,11 @@ impl Follower {
         let has_grown = waiting.iter().any(|it| {
             service.router.image().topic_by_id(it.id).is_none_or(|now| now.partitions.len() != it.partitions.len())
         });
+        let reader = self.positions.last_reader(now, &waiting);
         let obstacle = match (&round, written, quiet_since) {
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
             (Err(error), ..) => Some(error.to_string()),
+            _ if reader.is_some() => reader.map(|group| format!("group '{group}', which still reads at the source")),
             (Ok(()), _, Some(since)) if !has_grown => {
                 unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))
             }
@@ -71,7 +73,7 @@ fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option
                 (Ok(end), Some((copied, _))) if copied != end.get() => {
                     format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source")
                 }
-                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => "its queues are being copied".to_owned(),
+                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => "its queues are being copied; if that stays so, stop the workers of the source".to_owned(),
                 _ => return None,
             };
             Some(format!("partition {number} of topic '{name}': {reason}"))

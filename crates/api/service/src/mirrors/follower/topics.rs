@@ -62,15 +62,15 @@ impl Follower {
             if count < ABSENCES_MIN {
                 continue;
             }
-            // A list also lacks what the login may no longer see.
-            if let Some(Err(error)) = link.layout(Some(vec![name.to_owned()])).await?.0.topics.get(name) {
-                return Err(error.kind.with(format!("topic '{name}': {error}")));
+            // A list also lacks what the login may no longer see. The leaders of that topic report it.
+            if let Some(Err(_)) = link.layout(Some(vec![name.to_owned()])).await?.0.topics.get(name) {
+                continue;
             }
             let is_gone = |source: &MetadataImage| copy.source_id.is_some_and(|id| source.topic_by_id(id).is_none());
             // Programs create and delete queues and streams as they run.
             let command = match topic.settings.frees_records() && self.source.as_ref().is_some_and(is_gone) {
                 true => MirrorCommand::Discard { topic: topic.id },
-                false => MirrorCommand::Fail { topic: topic.id, reason: reason.to_owned() },
+                false => MirrorCommand::Fail { topic: topic.id, reason: reason.to_owned(), is_skippable: false },
             };
             service.change_mirror(&mirror.name, command).await?;
         }

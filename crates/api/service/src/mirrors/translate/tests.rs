@@ -80,7 +80,8 @@ impl Source {
         let mut cursor = cursor_of(log);
         while !self.fetch(cursor.from, count).batches.is_empty() {
             let done =
-                translate(cursor.clone(), &self.fetch(cursor.from, count), Rules::default(), Timestamp::default())?;
+                translate(cursor.clone(), &self.fetch(cursor.from, count), Rules::default(), Timestamp::default())
+                    .map_err(|stop| stop.reason)?;
             done.batches.iter().for_each(|batch| log.push(placed(batch.bytes(), end_of(log))));
             assert_eq!(done.cursor.next, end_of(log));
             cursor = if restarts && !done.batches.is_empty() { cursor_of(log) } else { done.cursor };
@@ -158,4 +159,20 @@ fn nothing_is_copied_beyond_the_last_stable_offset() {
     let fetched = Fetched { last_stable: Offset::new(2).unwrap(), ..source.fetch(Offset::ZERO, 9) };
     let done = translate(Cursor::default(), &fetched, Rules::default(), Timestamp::default()).unwrap();
     assert_eq!((done.cursor.next.get(), done.has_removed), (2, false));
+}
+
+#[test]
+fn a_batch_that_cannot_be_stored_stops_the_copy_until_its_loss_is_accepted() {
+    let (mut source, mut log) = (Source::of(&[(0, 1), (0, 1)]), Vec::new());
+    source.batches[1] = [&source.batches[1][..source.batches[1].len() - 1], b"\xff"].concat().into();
+    assert!(source.copy(&mut log, 9, false).unwrap_err().contains("at offset 2"));
+    assert_eq!(end_of(&log).get(), 2);
+    let next = |log: &[Bytes], skips_unusable| {
+        let (cursor, rules) = (cursor_of(log), Rules { skips_unusable, ..Rules::default() });
+        translate(cursor, &source.fetch(Offset::ZERO, 9), rules, Timestamp::default())
+    };
+    assert!(next(&log, false).unwrap_err().is_skippable);
+    let hole = placed(next(&log, true).unwrap().batches[0].bytes(), end_of(&log));
+    log.push(hole);
+    assert_eq!(next(&log, false).unwrap().cursor.from.get(), 4, "the next leader accepts the hole");
 }

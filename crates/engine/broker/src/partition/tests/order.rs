@@ -53,6 +53,21 @@ async fn insist(three: &Three, id: i64, numbers: std::ops::Range<i32>) {
     }
 }
 
+#[tokio::test]
+async fn a_batch_that_names_its_offset_is_stored_there_or_not_at_all() {
+    let (running, mut tickets) = (Running::new().await, Vec::new());
+    for (id, at) in (0..).zip([0, 2, 2, 5, 4]) {
+        let batch = ValidBatch::check(stamped(id, 0, 0, 2), usize::MAX).unwrap();
+        let conditions = Conditions { at: Offset::new(at), ..Conditions::default() };
+        tickets.push(running.handle.append_from(conditions, batch, Acks::Quorum, None).await.unwrap());
+    }
+    let mut stored = Vec::new();
+    for ticket in tickets {
+        stored.push(ticket.await.ok().map(|ack| base(&ack)));
+    }
+    assert_eq!(stored, [Some(0), Some(2), None, None, Some(4)]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_follows_an_undecided_batch_shares_its_outcome() {
     let three = Three::start().await;

@@ -67,7 +67,7 @@ fn steered(topic: &Topic, copy: &Mirrored, steering: &Steering, context: &Contex
         Action::Pause if !is_failed => next.stage = Stage::Paused,
         Action::Pause | Action::Cancel => {}
         Action::Resume => {
-            (next.stage, next.failure) = (Stage::Copying, String::new());
+            (next.stage, next.failure, next.is_skippable) = (Stage::Copying, String::new(), false);
             if steering.accepts_loss {
                 (next.skips_until, next.may_lack_tombstones) = (context.now.plus_ms(SKIP_MS), false);
             }
@@ -92,13 +92,15 @@ pub(super) fn fail(
     image: &MetadataImage,
     mirror: &Mirror,
     id: TopicId,
-    reason: Option<&String>,
+    reason: Option<(&String, bool)>,
 ) -> Vec<MetadataRecord> {
     let Some((topic, copy)) = topics::copy(image, mirror, id).filter(|(_, copy)| copy.stage.copies()) else {
         return Vec::new();
     };
     let failed = match reason {
-        Some(reason) => Mirrored { stage: Stage::Failed, failure: reason.clone(), ..copy.clone() },
+        Some((reason, is_skippable)) => {
+            Mirrored { stage: Stage::Failed, failure: reason.clone(), is_skippable, ..copy.clone() }
+        }
         None => Mirrored { stage: Stage::Copying, may_lack_tombstones: true, ..copy.clone() },
     };
     let mut records = Vec::new();

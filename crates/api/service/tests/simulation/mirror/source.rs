@@ -1,0 +1,215 @@
+//! A model of a Kafka cluster with two brokers and one topic. It writes transactions, moves its leaders, and fails.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_service::mirrors::{
+    Bound, Broker, Dialer, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceLogin, SourceResult,
+    SourceSetting, TopicLayout, Trouble,
+};
+use highwater_tests::Dice;
+use highwater_types::batch::{
+    BatchBuilder, BatchHeader, Compression, Marker, NO_HEADERS, ProducerStamp, ValidBatch, stamp,
+};
+use highwater_types::{AccessRule, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
+
+use crate::host::START_MS;
+
+pub const TOPIC: &str = "orders";
+pub const GROUP: &str = "billing";
+pub const ADDRESSES: [&str; 2] = ["kafka-0:9092", "kafka-1:9092"];
+const PRODUCER: ProducerId = ProducerId::new(0);
+
+#[derive(Debug, Default)]
+pub struct Log {
+    /// Each with the offset behind it.
+    batches: Vec<(Offset, Bytes)>,
+    pub end: Offset,
+    /// The leader is the broker with the number `epoch % 2`.
+    epoch: i32,
+    /// The first offset of the open transaction, and its records.
+    open: Option<(Offset, Vec<(Offset, u64)>)>,
+    /// The first offsets of aborted transactions, and those of their markers.
+    aborted: Vec<(Offset, Offset)>,
+    /// The offsets and keys of the committed records, in any order.
+    pub committed: Vec<(Offset, u64)>,
+    pub position: Offset,
+}
+
+#[derive(Debug)]
+pub struct State {
+    pub logs: [Log; 2],
+    /// The share of calls that fail, or whose answers are late.
+    pub fault_percent: u64,
+    dice: Dice,
+}
+
+#[derive(Clone, Debug)]
+pub struct Source(Arc<Mutex<State>>);
+
+#[derive(Debug)]
+struct Connection(Source, usize);
+
+impl Log {
+    fn add(&mut self, batch: &[u8]) {
+        let head = stamp(self.end, LeaderEpoch::new(57), *batch.first_chunk().unwrap());
+        let batch = Bytes::from([&head, &batch[head.len()..]].concat());
+        self.end = BatchHeader::read(&batch).unwrap().next_offset();
+        self.batches.push((self.end, batch));
+    }
+
+    fn write(&mut self, dice: &mut Dice, is_transactional: bool) {
+        let (mut builder, mut records) = (BatchBuilder::new(Compression::None), Vec::new());
+        for delta in 0..dice.between(1..=3) {
+            let key = dice.roll();
+            builder.append(Timestamp::from_ms(START_MS), Some(&key.to_be_bytes()), None, NO_HEADERS).unwrap();
+            records.push((self.end.saturating_add(delta), key));
+        }
+        let mut batch = ValidBatch::check(builder.finish().unwrap(), usize::MAX).unwrap();
+        if is_transactional {
+            let (epoch, first_sequence) = (ProducerEpoch::new(0), Sequence::new(0));
+            batch = batch.in_transaction(ProducerStamp { id: PRODUCER, epoch, first_sequence });
+            self.open.get_or_insert((self.end, Vec::new())).1.extend(records);
+        } else {
+            self.committed.extend(records);
+        }
+        self.add(batch.bytes());
+    }
+
+    pub fn end_transaction(&mut self, is_commit: bool) {
+        let Some((first, records)) = self.open.take() else { return };
+        if is_commit {
+            self.committed.extend(records)
+        } else {
+            self.aborted.push((first, self.end))
+        }
+        let marker = Marker { producer: PRODUCER, epoch: ProducerEpoch::new(0), number: 1, is_commit };
+        self.add(marker.to_batch(Timestamp::from_ms(START_MS)).unwrap().bytes());
+    }
+
+    fn last_stable(&self) -> Offset {
+        self.open.as_ref().map_or(self.end, |(first, _)| *first)
+    }
+
+    fn read(&self, from: Offset, count: usize) -> SourceResult<Fetched> {
+        if from > self.end {
+            return Err(Trouble::OutOfRange.with("the offset is out of range"));
+        }
+        let (last_stable, first) = (self.last_stable(), self.batches.partition_point(|(end, _)| *end <= from));
+        let batches = self.batches[first..].iter().take(count).filter(|(end, _)| *end <= last_stable);
+        let batches = batches.flat_map(|(_, batch)| batch.to_vec()).collect();
+        let aborted = self.aborted.iter().filter(|(_, marker)| *marker >= from).map(|it| (it.0, PRODUCER)).collect();
+        Ok(Fetched { batches, log_start: Offset::ZERO, last_stable, high_watermark: self.end, aborted })
+    }
+}
+
+impl Source {
+    pub fn new(dice: Dice) -> Self {
+        Self(Arc::new(Mutex::new(State { logs: Default::default(), fault_percent: 0, dice })))
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap()
+    }
+
+    /// Lets the programs of the source, or its controller, do one thing.
+    pub fn step(&self) {
+        let State { logs, dice, .. } = &mut *self.state();
+        let log = &mut logs[dice.index(2)];
+        match dice.below(40) {
+            0 => log.epoch += 1,
+            // A batch follows what compaction has removed.
+            1 => {
+                log.end = log.end.saturating_add(dice.between(1..=5));
+                log.write(dice, false);
+            }
+            2..8 => log.position = log.last_stable(),
+            8..16 => log.end_transaction(dice.percent(60)),
+            kind => log.write(dice, kind % 2 == 0),
+        }
+    }
+}
+
+impl Dialer for Source {
+    fn dial<'a>(&'a self, address: &'a str, _: &'a SourceLogin) -> SourceCall<'a, Box<dyn Broker>> {
+        let broker = ADDRESSES.iter().position(|known| *known == address).unwrap();
+        Box::pin(async move { Ok(Box::new(Connection(self.clone(), broker)) as Box<dyn Broker>) })
+    }
+}
+
+impl Connection {
+    /// Answers from the present state. The answer takes some time, or is lost.
+    fn answer<T: Send + 'static>(&self, answer: impl FnOnce(&mut State) -> T) -> SourceCall<'_, T> {
+        let state = &mut *self.0.state();
+        let (answer, is_faulty) = (answer(state), state.dice.percent(state.fault_percent));
+        let (delay, is_lost) = (state.dice.millis(1, if is_faulty { 1_500 } else { 10 }), state.dice.percent(50));
+        Box::pin(async move {
+            tokio::time::sleep(if is_faulty && is_lost { Duration::ZERO } else { delay }).await;
+            if is_faulty && is_lost { Err(Trouble::Unreachable.with("the connection is reset")) } else { Ok(answer) }
+        })
+    }
+
+    fn led<'a>(&self, state: &'a State, place: &Place) -> SourceResult<&'a Log> {
+        let log = &state.logs[place.partition as usize];
+        let leads = log.epoch == place.epoch && usize::try_from(log.epoch % 2) == Ok(self.1);
+        leads.then_some(log).ok_or_else(|| Trouble::Moved.with("the broker does not lead the partition"))
+    }
+}
+
+impl Broker for Connection {
+    fn layout<'a>(&'a mut self, _: Option<&'a [String]>) -> SourceCall<'a, Layout> {
+        self.answer(|state| {
+            let leaders = state.logs.iter().map(|log| (log.epoch % 2, log.epoch)).collect();
+            let topic = TopicLayout { id: Some(TopicId::from_bytes([7; 16])), leaders, ..TopicLayout::default() };
+            let brokers = (0..).zip(ADDRESSES.map(str::to_owned)).collect();
+            Layout { cluster: "kafka".to_owned(), brokers, topics: [(TOPIC.to_owned(), Ok(topic))].into() }
+        })
+    }
+
+    fn offsets<'a>(&'a mut self, bound: Bound, places: &'a [Place]) -> SourceCall<'a, Vec<SourceResult<Offset>>> {
+        let offset = |log: &Log| if bound == Bound::Start { Offset::ZERO } else { log.end };
+        self.answer(|state| places.iter().map(|place| self.led(state, place).map(offset)).collect())
+    }
+
+    fn fetch<'a>(
+        &'a mut self,
+        from: &'a [(Place, Offset)],
+        _: FetchLimits,
+    ) -> SourceCall<'a, Vec<SourceResult<Fetched>>> {
+        self.answer(|state| {
+            let count = *state.dice.pick(&[1, 3, 100]);
+            from.iter().map(|(place, from)| self.led(state, place)?.read(*from, count)).collect()
+        })
+    }
+
+    fn sizes<'a>(&'a mut self, places: &'a [Place]) -> SourceCall<'a, Vec<SourceResult<u64>>> {
+        self.answer(|_| vec![Err(Trouble::Denied.with("the login may not describe the cluster")); places.len()])
+    }
+
+    fn settings<'a>(&'a mut self, topics: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>> {
+        self.answer(|_| vec![Ok(Vec::new()); topics.len()])
+    }
+
+    fn groups(&mut self) -> SourceCall<'_, Vec<String>> {
+        self.answer(|_| Vec::from_iter((self.1 == 0).then(|| GROUP.to_owned())))
+    }
+
+    fn positions<'a>(&'a mut self, _: &'a str, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
+        let position = |(partition, log): (u32, &Log)| Position {
+            topic: TOPIC.to_owned(),
+            partition,
+            offset: log.position,
+            metadata: String::new(),
+        };
+        self.answer(|state| Ok((0..).zip(&state.logs).map(position).collect()))
+    }
+
+    fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>> {
+        self.answer(|_| Ok(Vec::new()))
+    }
+
+    fn ask_as_standby(&mut self, _: Bytes) -> SourceCall<'_, Bytes> {
+        Box::pin(async { Err(Trouble::Invalid.with("the broker is no Highwater")) })
+    }
+}

@@ -1,0 +1,140 @@
+//! The stages of mirrored topics, what a standby refuses, and the encodings of feature level 19.
+
+use highwater_metadata::mirror::{
+    Action, CopyEnd, Mirror, MirrorCommand, MirrorConfig, Patterns, SourceLogin, SourceTopic, Stage, Steering,
+};
+use highwater_metadata::{Command, MetadataRecord, SqsCommand, SqsQueue};
+use highwater_routing::topology::Change;
+use highwater_types::{AccessRule, FeatureLevel, Offset, Operation, ResourceKind, Timestamp, TopicId};
+
+use crate::topology::Cluster;
+
+fn of_mirror(command: MirrorCommand) -> Command {
+    Command::Mirror { name: "old".into(), command }
+}
+
+fn config() -> MirrorConfig {
+    let [authorities, certificate, key, mechanism, user, password] =
+        ["ca", "certificate", "key", "PLAIN", "ann", "secret"].map(str::to_owned);
+    let login = SourceLogin {
+        uses_tls: true,
+        authorities,
+        certificate,
+        key,
+        skips_name_check: true,
+        mechanism,
+        user,
+        password,
+    };
+    let topics = Patterns { included: vec!["*".into()], excluded: vec!["tmp-*".into()] };
+    MirrorConfig {
+        addresses: vec!["a:1".into()],
+        login,
+        groups: topics.clone(),
+        topics,
+        rate: 4_096,
+        skips_rules: true,
+    }
+}
+
+fn create(is_standby: bool) -> Command {
+    let (name, source_cluster, own_users) = ("old".into(), "source".into(), vec!["admin".into()]);
+    let mirror = Mirror { name, config: config(), source_cluster, is_standby, own_users, ..Mirror::default() };
+    of_mirror(MirrorCommand::Create(mirror.into()))
+}
+
+fn follow(name: &str, id: TopicId) -> Command {
+    let settings = [("retention.ms".into(), "5000".into())].into();
+    of_mirror(MirrorCommand::Follow(SourceTopic { name: name.parse().unwrap(), id: Some(id), partitions: 1, settings }))
+}
+
+fn steer(action: Action, accepts_loss: bool) -> Command {
+    of_mirror(MirrorCommand::Steer(Steering { action, topics: Vec::new(), accepts_loss }))
+}
+
+fn fail(topic: TopicId) -> Command {
+    of_mirror(MirrorCommand::Fail { topic, reason: "lost".into(), is_skippable: true })
+}
+
+/// Returns a cluster that copies the topics `a` and `b`, and their ids.
+fn copying(is_standby: bool) -> (Cluster, [TopicId; 2]) {
+    let mut cluster = Cluster::at(FeatureLevel::NINETEEN);
+    cluster.run(create(is_standby)).unwrap();
+    let ids = [("a", 0xa0), ("b", 0xb0)].map(|(name, id)| {
+        cluster.run(follow(name, TopicId::from_bytes([id; 16]))).unwrap();
+        cluster.image.topic(&name.parse().unwrap()).unwrap().id
+    });
+    (cluster, ids)
+}
+
+fn stages(cluster: &Cluster) -> Vec<Stage> {
+    cluster.image.mirrored_topics("old").map(|(_, copy)| copy.stage).collect()
+}
+
+#[test]
+fn a_mirror_needs_all_nodes_to_be_upgraded() {
+    Cluster::at(FeatureLevel::EIGHTEEN).refuses(create(false), "needs feature level 19");
+}
+
+#[test]
+fn a_failure_cancels_a_promotion_and_a_closed_topic_is_never_copied_again() {
+    let (mut cluster, [a, b]) = copying(false);
+    let close = || of_mirror(MirrorCommand::Close { topics: vec![a, b] });
+    [steer(Action::Promote, false), fail(a), close()].into_iter().for_each(|it| cluster.run(it).unwrap());
+    assert_eq!(stages(&cluster), [Stage::Failed, Stage::Copying]);
+    cluster.refuses(steer(Action::Promote, false), "--accept-loss");
+    for command in [steer(Action::Resume, true), steer(Action::Promote, false), close(), fail(a)] {
+        cluster.run(command).unwrap();
+    }
+    cluster.run(steer(Action::Cancel, false)).unwrap();
+    cluster.refuses(steer(Action::Resume, false), "copies nothing any more");
+    assert_eq!(stages(&cluster), [Stage::Closing; 2]);
+}
+
+#[test]
+fn a_standby_deletes_only_a_copy_that_has_failed() {
+    let (mut cluster, [a, _]) = copying(true);
+    let delete = || Command::DeleteTopic { name: "a".parse().unwrap() };
+    cluster.refuses(delete(), "is a standby");
+    cluster.run(fail(a)).unwrap();
+    cluster.run(delete()).unwrap();
+}
+
+#[test]
+fn a_standby_that_is_removed_with_its_topics_can_be_set_up_again() {
+    let (mut cluster, _) = copying(true);
+    let records = vec![MetadataRecord::Topology(Change::VhostCreated("shop".into()))];
+    cluster.run(of_mirror(MirrorCommand::Define { records })).unwrap();
+    cluster.run(of_mirror(MirrorCommand::Remove { deletes_topics: true })).unwrap();
+    cluster.run(create(true)).unwrap();
+}
+
+#[test]
+fn the_metadata_has_the_bytes_of_level_19() {
+    let (mut source, queue) = (Cluster::at(FeatureLevel::NINETEEN), "jobs".parse().unwrap());
+    source.run(Command::Sqs(SqsCommand::Create(SqsQueue::new(queue, Timestamp::from_ms(5)).into()))).unwrap();
+    let (mut cluster, [a, b]) = copying(true);
+    cluster.run(follow("jobs", source.image.sqs_queue("jobs").unwrap().topic)).unwrap();
+    let records = cluster.image.mirror("old").unwrap().definition_changes(&cluster.image, &source.image);
+    assert_eq!(records.len(), 1);
+    let (user, name, host) = ("ann".into(), "a".into(), "*".into());
+    let (resource, operation) = (ResourceKind::Topic, Operation::Read);
+    let rule = AccessRule { user, resource, name, is_prefix: false, operation, host, is_denied: false };
+    let end = CopyEnd { copied: Offset::new(5).unwrap(), next: Offset::new(7).unwrap() };
+    let commands = [
+        of_mirror(MirrorCommand::Configure(config().into())),
+        of_mirror(MirrorCommand::Define { records }),
+        of_mirror(MirrorCommand::SetRules { rules: vec![rule] }),
+        of_mirror(MirrorCommand::NoteMissedTombstones { topic: a }),
+        fail(a),
+        steer(Action::Resume, true),
+        of_mirror(MirrorCommand::Discard { topic: b }),
+        of_mirror(MirrorCommand::Close { topics: vec![a] }),
+        steer(Action::FailOver, false),
+        of_mirror(MirrorCommand::Open { ends: [(a, vec![end])].into() }),
+    ];
+    commands.into_iter().for_each(|command| cluster.run(command).unwrap());
+    let image = cluster.image.to_bytes();
+    cluster.run(of_mirror(MirrorCommand::Remove { deletes_topics: true })).unwrap();
+    cluster.check_formats(image, ("level19/all", include_str!("fixtures/level19/all.hex")));
+}
