@@ -1,10 +1,15 @@
 //! `highwater cluster can-stop`, with which a supervisor asks before it stops a node.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
+#![allow(clippy::disallowed_methods, reason = "durations come from the machine itself")]
+
+use std::process::Command;
+use std::time::{Duration, Instant};
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::run::{Outcome, highwater};
+use highwater_tests::wait::until;
 
 fn on(cluster: &Cluster, node: u64, arguments: &[&str]) -> Outcome {
     let run = || highwater(&cluster.binary().to_string_lossy(), cluster.address(node), arguments, b"");
@@ -34,4 +39,22 @@ async fn a_node_may_stop_only_while_the_others_can_do_without_it() {
     assert_eq!(refused.code, Some(1), "node 3 has just stopped: {refused:?}");
     cluster.start_one(3).await;
     on(&cluster, 2, &wait).ok();
+}
+
+/// A transfer to a node that stops takes five seconds to time out. The fastest of three stops counts, because the machine
+/// may stall.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_stop_together_do_not_wait_to_hand_over_to_each_other() {
+    let (mut cluster, mut fastest) = (Cluster::new(&highwater_binary(), 3, &[]).await, Duration::MAX);
+    for topic in ["a", "b", "c"] {
+        cluster.start().await;
+        on(&cluster, 1, &["topic", "create", topic, "-p", "9", "-r", "3"]).ok();
+        on(&cluster, 1, &["cluster", "can-stop", "--wait=60s"]).ok();
+        let (pids, began) = (cluster.ids().into_iter().map(|node| cluster.pid(node).to_string()), Instant::now());
+        assert!(Command::new("sh").args(["-c", "kill $@", "sh"]).args(pids).status().expect("sh runs").success());
+        until("all nodes have stopped", async || (1..=3).all(|node| !cluster.is_alive(node))).await;
+        fastest = fastest.min(began.elapsed());
+        (1..=3).for_each(|node| cluster.kill(node));
+    }
+    assert!(fastest < Duration::from_secs(5), "{fastest:?}");
 }
