@@ -1,6 +1,7 @@
 """A plugin of pytest that starts nodes: one cluster that tests share, and others for single files."""
 
 import contextlib
+import os
 import tempfile
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
@@ -10,6 +11,22 @@ import pytest
 from nodes import Nodes
 
 RUNNING: list[Nodes] = []
+
+
+def pytest_configure() -> None:
+    """Keep the SDKs, and the programs that tests start, away from the user's accounts and from other hosts."""
+    for name in list(os.environ):
+        if name.startswith(("AWS_", "HIGHWATER_")) or name.lower().endswith("_proxy"):
+            del os.environ[name]
+    os.environ.update(
+        AWS_ACCESS_KEY_ID="test",
+        AWS_SECRET_ACCESS_KEY="test",
+        AWS_REGION="us-east-1",
+        AWS_DEFAULT_REGION="us-east-1",
+        AWS_EC2_METADATA_DISABLED="true",
+        AWS_CONFIG_FILE=os.devnull,
+        AWS_SHARED_CREDENTIALS_FILE=os.devnull,
+    )
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -1,7 +1,6 @@
 """Clients for the tests. `sqs` and `there` use different nodes, so one of them does not lead a queue."""
 
 import functools
-import os
 from collections.abc import Callable
 from typing import Any
 
@@ -9,22 +8,6 @@ import pytest
 
 from nodes import Nodes
 from sdk import Queue, client
-
-
-def pytest_configure() -> None:
-    """Keep the SDKs, and the programs that tests start, away from the user's accounts and from other hosts."""
-    for name in list(os.environ):
-        if name.startswith(("AWS_", "HIGHWATER_")) or name.lower().endswith("_proxy"):
-            del os.environ[name]
-    os.environ.update(
-        AWS_ACCESS_KEY_ID="test",
-        AWS_SECRET_ACCESS_KEY="test",
-        AWS_REGION="us-east-1",
-        AWS_DEFAULT_REGION="us-east-1",
-        AWS_EC2_METADATA_DISABLED="true",
-        AWS_CONFIG_FILE=os.devnull,
-        AWS_SHARED_CREDENTIALS_FILE=os.devnull,
-    )
 
 
 @pytest.fixture(scope="session")

@@ -19,16 +19,16 @@ LISTENERS = ("grpc", "cluster", "http", "kafka", "amqp", "redis")
 PORT_BLOCKS = range(14_000, 15_600, 20)
 
 
-def until(what: str, condition: Callable[[], Any]) -> Any:
+def until(what: str, condition: Callable[[], Any], seconds: float = SECONDS_MAX) -> Any:
     """Wait until a function returns a true value, and return that."""
-    deadline = time.monotonic() + SECONDS_MAX
+    deadline = time.monotonic() + seconds
     while not (value := condition()):
-        assert time.monotonic() < deadline, f"not within {SECONDS_MAX} s: {what}"
+        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
         time.sleep(0.02)
     return value
 
 
-def _reserve_ports() -> socket.socket:
+def reserve_ports() -> socket.socket:
     """Find a block of free ports. Other tests leave it alone while its first port, which is returned, stays open."""
     for first in PORT_BLOCKS:
         with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", first)) as guard:
@@ -46,7 +46,7 @@ class Nodes:
         self.folder, self.ids, self.settings = folder, range(1, count + 1), settings
         # More variables for `command`, such as HIGHWATER_USER.
         self.environment: dict[str, str] = {}
-        self._ports = _reserve_ports()
+        self._ports = reserve_ports()
         self._running: dict[int, subprocess.Popen[bytes]] = {}
 
     def address(self, listener: str, node: int = 1) -> str:
@@ -107,14 +107,22 @@ class Nodes:
 
     def command(self, line: str, stdin: str = "", *, fails: bool = False) -> str:
         """Run `highwater` with the words of a line. Return its output, or its error if it is expected to fail."""
+        ran = self._run(line, stdin)
+        assert bool(ran.returncode) == fails, f"{line}: {ran.stdout}{ran.stderr}"
+        return ran.stderr if fails else ran.stdout
+
+    def output(self, line: str) -> str:
+        """Return all that a command prints, whether it fails or not."""
+        ran = self._run(line, "")
+        return ran.stdout + ran.stderr
+
+    def _run(self, line: str, stdin: str) -> subprocess.CompletedProcess[str]:
         servers = ",".join(self.address("grpc", node) for node in self._running)
         env = os.environ | {"HIGHWATER_SERVER": servers} | self.environment
         words = [BINARY, *line.split()]
-        ran = subprocess.run(
+        return subprocess.run(
             words, input=stdin, env=env, capture_output=True, text=True, timeout=SECONDS_MAX, check=False
         )
-        assert bool(ran.returncode) == fails, f"{line}: {ran.stdout}{ran.stderr}"
-        return ran.stderr if fails else ran.stdout
 
     def rows(self, line: str) -> list[Any]:
         """Run a command that prints JSON lines."""

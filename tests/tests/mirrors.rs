@@ -1,9 +1,16 @@
-//! Mirrors between clusters of real processes.
+//! Mirrors between clusters of real processes. The checks in `tests/mirror_clients` add a real Kafka and real clients; if
+//! those cannot be installed, their tests print SKIPPED.
+
+use std::io::Write as _;
+use std::path::Path;
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
+use highwater_tests::kafka_clients::{Tool, installed};
 use highwater_tests::run::{Outcome, highwater};
 use highwater_tests::wait::until;
+
+use crate::sqs_clients::run_pytest;
 
 async fn cluster(nodes: u64) -> Cluster {
     let mut cluster = Cluster::new(&highwater_binary(), nodes, &[]).await;
@@ -79,6 +86,7 @@ async fn a_standby_runs_only_the_jobs_that_its_source_has_not_finished() {
     until_shown(&standby, "vhost list", "shop").await;
     until_shown(&standby, "queue stats jobs --group workers -o json", r#""acked":20"#).await;
     until_shown(&standby, "mirror status main -o json", r#""copied":21,"#).await;
+    assert!(refusal(&standby, work).contains("standby"));
     assert!(refusal(&standby, "queue pause jobs --group workers").contains("standby"));
     assert!(refusal(&standby, "vhost create other").contains("standby"));
 
@@ -86,4 +94,27 @@ async fn a_standby_runs_only_the_jobs_that_its_source_has_not_finished() {
     run(&standby, "mirror failover main --yes");
     assert_eq!(run(&standby, work), "unfinished");
     run(&standby, "vhost create other");
+}
+
+fn with_kafka(files: &[&str]) {
+    match installed(Tool::Java, Path::new(env!("CARGO_TARGET_TMPDIR"))) {
+        Ok(jars) => run_pytest("mirror_clients", files, |command| _ = command.env("JARS", jars)),
+        // Written directly to standard error, because the test runner captures `println`.
+        Err(why) => _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, {files:?} against Kafka: {why}"),
+    }
+}
+
+#[test]
+fn a_live_system_moves_in_from_kafka() {
+    with_kafka(&["test_move.py"]);
+}
+
+#[test]
+fn the_traps_of_other_mirrors_are_avoided_and_logins_work() {
+    with_kafka(&["test_traps.py", "test_logins.py"]);
+}
+
+#[test]
+fn copies_and_standbys_work_with_each_protocol() {
+    run_pytest("mirror_clients", &["test_copies.py", "test_standby.py"], |_| ());
 }

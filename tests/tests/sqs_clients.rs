@@ -3,7 +3,7 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use highwater_tests::binary::highwater_binary;
@@ -15,22 +15,30 @@ fn pytest(arguments: &[&str]) {
     pytest_in("sqs_clients", Kit::Sqs, arguments);
 }
 
+fn install(kit: Kit, folder: &str) -> Option<PathBuf> {
+    let skipped = |why: &String| {
+        // Written directly to standard error, because the test runner captures `println`.
+        let _ = writeln!(std::io::stderr(), "SKIPPED: the kit {kit:?} for {folder} in 1 test: {why}");
+    };
+    installed(kit, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
+}
+
 /// Runs the checks in a folder of `tests`, whose `test_javascript.py` needs the packages of a kit.
 pub(crate) fn pytest_in(folder: &str, javascript: Kit, arguments: &[&str]) {
-    let install = |kit| {
-        let skipped = |why: &String| {
-            // Written directly to standard error, because the test runner captures `println`.
-            let _ = writeln!(std::io::stderr(), "SKIPPED: the kit {kit:?} for {folder} in 1 test: {why}");
+    run_pytest(folder, arguments, |command| {
+        match install(javascript, folder) {
+            Some(packages) => command.env("NODE_PATH", packages.join("node_modules")),
+            None => command.arg("--ignore=test_javascript.py"),
         };
-        installed(kit, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
-    };
-    let Some(python) = install(Kit::Python) else { return };
+    });
+}
+
+/// Runs the checks in a folder of `tests`, with a command that the caller completes.
+pub(crate) fn run_pytest(folder: &str, arguments: &[&str], complete: impl FnOnce(&mut Command)) {
+    let Some(python) = install(Kit::Python, folder) else { return };
     let mut command = Command::new(python);
     command.args(["-B", "-m", "pytest"]).args(arguments).current_dir(root().join("tests").join(folder));
-    match install(javascript) {
-        Some(packages) => command.env("NODE_PATH", packages.join("node_modules")),
-        None => command.arg("--ignore=test_javascript.py"),
-    };
+    complete(&mut command);
     turn::wait();
     let ran = command.env("HIGHWATER_BINARY", highwater_binary()).output().expect("python starts");
     let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);

@@ -1,4 +1,4 @@
-<!-- Kafka's client for Java, its command line tools, Connect and Streams: `install java` copies them into one folder. -->
+<!-- Kafka's broker, its client for Java, its tools, Connect and Streams: `install java` copies them into one folder. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>highwater</groupId>
@@ -19,6 +19,11 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-streams</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
       <version>4.4.0</version>
     </dependency>
     <dependency>

@@ -1,0 +1,99 @@
+"""What each protocol gets from the copy of a topic. The source is a node."""
+
+import subprocess
+
+import pytest
+from confluent_kafka import KafkaException, TopicPartition
+
+from jobs import Amqp, Sqs, send_for_a_reason
+from nodes import BINARY, SECONDS_MAX, until
+from topics import Topics, results
+
+
+@pytest.fixture(scope="module")
+def source(start):
+    return Topics(start(1).address("kafka"))
+
+
+def copy(source, mirror, topic):
+    source.create(topic)
+    source.write(topic, ["job"])
+    mirror.create(source.address)
+    mirror.reach(1, topic=topic)
+
+
+def test_a_copy_is_read_as_a_log_and_as_a_queue_and_refuses_writes(source, mirror, name):
+    copy(source, mirror, name)
+    assert mirror.copy.values(name) == ["job"]
+    assert mirror.nodes.command(f"consume {name} --exit-at-end") == "job\n"
+    assert mirror.nodes.command(f"queue work {name} --group workers --exit-when-empty -- cat") == "job"
+    assert "job" in mirror.nodes.http(f"/v1/topics/{name}/0/messages?from=start")
+    assert "read-only copy" in mirror.nodes.command(f"produce {name} more", fails=True)
+    with pytest.raises(AssertionError, match="INVALID"):
+        mirror.copy.write(name, ["more"])
+
+
+@pytest.mark.parametrize(("kind", "ending"), [(Amqp, "amqp"), (Sqs, "sqs")])
+def test_a_queue_adopts_a_copy(source, mirror, name, kind, ending):
+    copy(source, mirror, f"{name}-{ending}")
+    queue = kind(mirror.nodes, name)
+    queue.declare()
+    job, lease = until("the job", queue.take)
+    queue.finish(lease)
+    assert job == "job"
+    with pytest.raises(Exception, match="read-only copy"):
+        send_for_a_reason(queue)
+
+
+def test_a_refused_transaction_leaves_no_marker_in_a_copy(source, mirror, name):
+    copy(source, mirror, name)
+    producer = mirror.copy.producer(transactional_id=name)
+    producer.begin_transaction()
+    producer.produce(name, "refused")
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(SECONDS_MAX)
+    # This returns when the transaction has ended in all its partitions.
+    mirror.copy.producer(transactional_id=name)
+    assert mirror.copy.end(name) == 1
+    source.write(name, ["next"])
+    until("the copy goes on", lambda: mirror.copy.values(name) == ["job", "next"])
+
+
+def test_a_deletion_at_the_source_waits_for_the_queues_here(source, mirror, name):
+    copy(source, mirror, name)
+    mirror.nodes.command(f"queue set {name} --group workers")
+    results(source.admin.delete_records([TopicPartition(name, 0, 1)]))
+    source.write(name, ["-next"])
+    mirror.reach(2)
+    assert mirror.nodes.command(f"queue work {name} --group workers --exit-when-empty -- cat") == "job-next"
+    until("the deletion follows", lambda: mirror.copy.values(name) == ["-next"])
+
+
+def test_a_promotion_waits_for_a_group_that_reads_at_the_source(source, mirror, name):
+    copy(source, mirror, name)
+    for offset in (0, 1):
+        source.commit(name, name, offset)
+        until("the position follows", lambda offset=offset: mirror.copy.offsets(name) == [offset])
+    assert f"group '{name}', which still reads" in mirror.run("promote", "--timeout 3s", fails=True)
+    mirror.run("promote")
+
+
+def test_verify_names_a_topic_that_the_source_has_deleted_and_compares_the_others(source, mirror, name):
+    source.create(f"{name}-deleted")
+    copy(source, mirror, name)
+    mirror.reach(0, topic=f"{name}-deleted")
+    results(source.admin.delete_topics([f"{name}-deleted"]))
+    mirror.problem("the source has deleted it")
+    assert f"topic '{name}-deleted' is no longer copied" in mirror.run("verify", fails=True)
+    assert "equal records: 1;" in mirror.nodes.output(f"mirror verify {name}")
+
+
+def test_an_interrupted_promotion_is_cancelled(source, mirror, name):
+    copy(source, mirror, name)
+    producer = source.producer(transactional_id=name)
+    producer.begin_transaction()
+    source.write(name, ["undecided"], producer)
+    with subprocess.Popen([BINARY, "mirror", "promote", name, "--server", mirror.nodes.address("grpc")]) as promotion:
+        until("the promotion waits", lambda: mirror.topic()["state"] == "promoting")
+        promotion.terminate()
+    assert mirror.topic()["state"] == "copying"

@@ -1,0 +1,144 @@
+"""A standby of three nodes for a cluster of three, and what it refuses."""
+
+import itertools
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from jobs import KINDS, Sqs, Stream, send_for_a_reason
+from mirror import Mirror
+from nodes import until
+
+
+class Work:
+    """Sends jobs and finishes them until its node is gone. Every fifth job stays leased."""
+
+    def __init__(self, kind, nodes, node):
+        self.kind, self.nodes, self.node = kind, nodes, node
+        # The times at which the node has confirmed each job, and its end.
+        self.sent, self.finished, self.begun = {}, {}, set()
+
+    def run(self):
+        queue = self.kind(self.nodes, "busy", self.node)
+        queue.declare()
+        for number in itertools.count():
+            queue.send(str(number))
+            self.sent[str(number)] = time.monotonic()
+            # One in four turns takes nothing, so a backlog grows.
+            if number % 4 and (taken := queue.take()) and int(taken[0]) % 5:
+                self.begun.add(taken[0])
+                queue.finish(taken[1])
+                self.finished[taken[0]] = time.monotonic()
+
+
+def drain(queue):
+    queue.send("last")
+    jobs = []
+    while "last" not in jobs:
+        job, lease = until("a job", queue.take)
+        queue.finish(lease)
+        jobs.append(job)
+    return jobs[:-1]
+
+
+def test_a_failover_with_busy_queues_loses_only_the_time_that_it_shows(start):
+    source, mirror = start(3), Mirror(start(3), "main")
+    mirror.run("create", f"--standby --from {','.join(source.address('kafka', node) for node in source.ids)}")
+    works = [Work(kind, source, node) for node, kind in enumerate(KINDS, 1)]
+
+    def complete_at():
+        """Return a time up to which the standby has everything."""
+        asked, status = time.monotonic(), mirror.status()
+        is_known = status["lag_ms"] is not None and len(status["topics"]) == len(works)
+        return asked - status["lag_ms"] / 1_000 if is_known else -math.inf
+
+    def await_progress():
+        goals = [len(it.finished) + 30 for it in works]
+        until("jobs are finished", lambda: all(len(it.finished) >= n for it, n in zip(works, goals, strict=True)))
+        now = time.monotonic()
+        until("the standby has them", lambda: complete_at() > now)
+
+    with ThreadPoolExecutor() as pool:
+        running = [pool.submit(it.run) for it in works]
+        try:
+            await_progress()
+            mirror.nodes.kill(2)
+            await_progress()
+            mirror.nodes.start()
+            await_progress()
+            assert [it.exception() for it in running if it.done()] == []
+            safe_at = complete_at()
+        finally:
+            source.kill(*source.ids)
+    safe_at = max(safe_at, complete_at())
+    mirror.run("failover", "--yes")
+    for node, work in enumerate(works, 1):
+        jobs = drain(work.kind(mirror.nodes, "busy", node))
+        assert len(jobs) == len(set(jobs))
+        assert {job for job, at in work.finished.items() if at < safe_at}.isdisjoint(jobs), work.kind
+        assert {job for job, at in work.sent.items() if at < safe_at} - work.begun <= set(jobs), work.kind
+
+
+@pytest.fixture(scope="module")
+def standby(start):
+    source, mirror = start(1), Mirror(start(1), "idle")
+    for kind in KINDS:
+        queue = kind(source, "idle")
+        queue.declare()
+        queue.send("job")
+    source.command("topic create idle --partitions 1")
+    source.command("queue set idle --group workers")
+    source.command("produce idle job")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("all is copied", lambda: [it["partitions"][0]["copied"] for it in mirror.status()["topics"]] == [1] * 4)
+    until("the definitions are copied", lambda: mirror.status()["groups_age_ms"] is not None)
+    return mirror
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_standby_refuses_the_jobs_and_the_workers_of_each_protocol(standby, kind):
+    with pytest.raises(Exception, match=r"standby|read-only copy"):
+        send_for_a_reason(kind(standby.nodes, "idle"))
+    with pytest.raises(Exception, match="standby"):
+        kind(standby.nodes, "idle").take()
+    with pytest.raises(Exception, match="standby"):
+        kind(standby.nodes, "new").declare()
+
+
+def test_a_standby_keeps_its_copies_and_gets_no_topics_of_its_own(standby):
+    with pytest.raises(Exception, match="standby"):
+        Sqs(standby.nodes, "idle").queue.delete_queue()
+    with pytest.raises(Exception, match="standby"):
+        Stream(standby.nodes, "idle").redis.delete("idle-stream")
+    assert "standby" in standby.nodes.command("topic create own", fails=True)
+
+
+@pytest.mark.parametrize("verb", ["work -- cat", "work --exit-when-empty -- cat", "peek"])
+def test_a_standby_refuses_to_look_for_jobs_on_the_command_line(standby, verb):
+    verb, _, options = verb.partition(" ")
+    assert "standby" in standby.nodes.command(f"queue {verb} idle --group workers {options}", fails=True)
+
+
+def test_a_promotion_waits_for_the_workers_of_the_source(start):
+    source, mirror = start(1), Mirror(start(1), "planned")
+    queue = Sqs(source, "planned")
+    queue.declare()
+    queue.send("job")
+    queue.send("other")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    mirror.reach(2, topic=queue.name)
+    with ThreadPoolExecutor() as pool:
+        promotion = pool.submit(mirror.run, "promote")
+
+        def is_held_up():
+            for verb in ("pause", "resume"):
+                source.command(f"queue {verb} {queue.name} --group sqs")
+            assert not promotion.done()
+            return "stop the workers" in mirror.status()["waits_for"]
+
+        until("the promotion waits", is_held_up)
+        queue.finish(until("a job", queue.take)[1])
+        promotion.result()
+    assert drain(Sqs(mirror.nodes, "planned")) == ["other"]
