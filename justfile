@@ -139,6 +139,10 @@ bench-sqs *OPTIONS:
 bench-redis *OPTIONS:
     bench/redis {{ OPTIONS }}
 
+# measure a mirror of Kafka beside MirrorMaker 2 for 15 minutes, and write the table of docs/moving-in.md
+bench-mirror *OPTIONS:
+    bench/mirror {{ OPTIONS }}
+
 # measure busy neighbours, compression and a network volume beside Kafka for four hours, and write docs/mixed-performance.md
 bench-mixed *OPTIONS:
     bench/mixed {{ OPTIONS }}

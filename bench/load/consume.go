@@ -21,6 +21,14 @@ func consume(ctx context.Context) figures {
 	return result
 }
 
+// fillTopic only writes -count records.
+func fillTopic(ctx context.Context) figures {
+	created := newTopic(ctx)
+	fill(ctx, created)
+	created.finish(ctx, int64(*count))
+	return figures{}
+}
+
 func fill(ctx context.Context, to topic) {
 	producer := newProducer(to)
 	defer producer.Close()

@@ -29,6 +29,7 @@ var (
 	inFlight   = flag.Int("in-flight", 20000, "unacknowledged records for each client")
 	rate       = flag.Int("rate", 0, "records per second of all producers together, which a consumer then reads; 0 is unlimited")
 	unread     = flag.Bool("unread", false, "with -rate, start no consumer")
+	readFrom   = flag.String("read-from", "", "with -rate, the address of a mirror of the topic, from which the consumer reads")
 	codec      = flag.String("codec", "none", "compression of batches: none, lz4 or zstd")
 	diskOf     = flag.String("disk-of", "", "a directory of the server, to report the bytes that are written to its disk")
 	size       = flag.Int("size", 1024, "bytes of each value")
@@ -46,6 +47,7 @@ var loads = map[string]func(context.Context) figures{
 	"kafka first":   firstRecord,
 	"kafka produce": produce,
 	"kafka consume": consume,
+	"kafka fill":    fillTopic,
 	"nats first":    func(ctx context.Context) figures { return firstMessage(ctx, newStream(ctx)) },
 	"nats queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newStream(ctx)) },
 	"amqp first":    func(ctx context.Context) figures { return firstMessage(ctx, newQuorumQueue()) },

@@ -45,6 +45,7 @@ func produce(ctx context.Context) figures {
 			time.Sleep(retryPause)
 		}
 		result["p50_ms"], result["p99_ms"] = endToEnd.milliseconds(0.5), endToEnd.milliseconds(0.99)
+		result["max_ms"] = endToEnd.milliseconds(1)
 	}
 	created.finish(ctx, sent.Load())
 	return result
@@ -80,7 +81,11 @@ func sendUntil(ctx context.Context, to topic, number int, began, until time.Time
 
 // readAlong counts all records, and measures the latency of those that were due after the warm-up.
 func readAlong(ctx context.Context, source topic, from time.Time, endToEnd *latencies, read *atomic.Int64) {
-	consumer := newClient(kgo.ConsumeTopics(source.name))
+	options := []kgo.Opt{kgo.ConsumeTopics(source.name)}
+	if *readFrom != "" {
+		options = append(options, kgo.SeedBrokers(*readFrom))
+	}
+	consumer := newClient(options...)
 	defer consumer.Close()
 	for ctx.Err() == nil {
 		consumer.PollFetches(ctx).EachRecord(func(record *kgo.Record) {
