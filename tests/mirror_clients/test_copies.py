@@ -1,11 +1,13 @@
 """What each protocol gets from the copy of a topic. The source is a node."""
 
 import subprocess
+import time
 
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
 
 from jobs import Amqp, Sqs, send_for_a_reason
+from mirror import Mirror
 from nodes import BINARY, SECONDS_MAX, until
 from topics import Topics, results
 
@@ -97,3 +99,30 @@ def test_an_interrupted_promotion_is_cancelled(source, mirror, name):
         until("the promotion waits", lambda: mirror.topic()["state"] == "promoting")
         promotion.terminate()
     assert mirror.topic()["state"] == "copying"
+
+
+def test_a_copy_goes_on_while_its_only_replica_is_moved(source, start, name):
+    mirror = Mirror(start(3, {"topic.default_replicas": 1}), name)
+    copy(source, mirror, name)
+    for _ in mirror.nodes.ids:
+        node = mirror.nodes.leader(name) % 3 + 1
+        mirror.nodes.command(f"cluster move {name} --to {node}")
+
+        def has_moved(node=node):
+            source.write(name, range(10))
+            return mirror.nodes.leader(name) == node
+
+        until("the partition has moved", has_moved)
+    mirror.run("promote")
+    assert mirror.copy.read(name) == source.read(name)
+
+
+def test_the_copy_and_its_comparison_keep_to_the_rate(source, mirror, name):
+    source.create(name)
+    source.write(name, ["x" * 10_000] * 40, source.producer(batch_num_messages=1))
+    began = time.monotonic()
+    mirror.create(source.address, "--rate 100KiB")
+    mirror.reach(40)
+    copied = time.monotonic()
+    mirror.run("verify")
+    assert min(copied - began, time.monotonic() - copied) > 3

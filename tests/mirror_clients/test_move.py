@@ -8,11 +8,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from confluent_kafka import KafkaException
-
 from apache import java
 from mirror import Mirror
 from nodes import SECONDS_MAX, until
+from topics import try_commit
 
 # The name of the application, with which all its topics begin.
 APP = "exactly_once_v2"
@@ -85,18 +84,13 @@ class System:
             while not stop.is_set():
                 if records := [it for it in consumer.consume(5, 0.1) if not it.error()]:
                     self.billed += [it.value().decode() for it in records]
-                    until("a commit", lambda: committed(consumer), 2 * SECONDS_MAX)
+                    until("a commit", lambda: try_commit(consumer), 2 * SECONDS_MAX)
 
     def advance(self):
         """Wait until each program has done some more work."""
         lists = (self.orders, self.payments, self.billed)
         goals = [len(it) + 10 for it in lists]
         until("the programs go on", lambda: all(len(it) >= goal for it, goal in zip(lists, goals, strict=True)))
-
-
-def committed(consumer):
-    with contextlib.suppress(KafkaException):
-        return consumer.commit(asynchronous=False)
 
 
 def latest(cluster, topic):

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
-    ConsumerGroupTopicPartitions,
     KafkaError,
+    KafkaException,
     Producer,
     TopicPartition,
 )
@@ -32,6 +32,13 @@ class Record(NamedTuple):
 def results(futures: Mapping[Any, Future[Any]]) -> list[Any]:
     """Wait for the answers of an admin client."""
     return [future.result(SECONDS_MAX) for future in futures.values()]
+
+
+def try_commit(consumer: Consumer, **what: Any) -> bool:
+    """Commit once, and return whether that has succeeded."""
+    with contextlib.suppress(KafkaException):
+        return not any(position.error for position in consumer.commit(asynchronous=False, **what))
+    return False
 
 
 class Topics:
@@ -99,21 +106,19 @@ class Topics:
 
     def commit(self, group: str, topic: str, offset: int, epoch: int = -1) -> None:
         """Set the position of a group in the first partition."""
-        change = [ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset, leader_epoch=epoch)])]
-        # The first commit is refused while Kafka loads its coordinator.
-        until(
-            "a commit",
-            lambda: not results(self.admin.alter_consumer_group_offsets(change))[0].topic_partitions[0].error,
-        )
+        position = TopicPartition(topic, 0, offset, leader_epoch=epoch)
+        # Unlike the admin client, a consumer waits for a coordinator that Kafka is still loading.
+        with contextlib.closing(self.consumer(group)) as consumer:
+            until("a commit", lambda: try_commit(consumer, offsets=[position]))
 
-    def positions(self, group: str) -> list[TopicPartition]:
-        """Return the positions of a group."""
-        [listed] = results(self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
-        return listed.topic_partitions
+    def positions(self, name: str) -> list[TopicPartition]:
+        """Return the position of a group in the first partition of the topic of the same name, if it has one."""
+        with contextlib.closing(self.consumer(name)) as consumer:
+            return [it for it in consumer.committed([TopicPartition(name, 0)], SECONDS_MAX) if it.offset >= 0]
 
-    def offsets(self, group: str) -> list[int]:
-        """Return the offsets of those positions."""
-        return [position.offset for position in self.positions(group)]
+    def offsets(self, name: str) -> list[int]:
+        """Return the offset of that position."""
+        return [position.offset for position in self.positions(name)]
 
     def end(self, topic: str) -> int:
         """Return the end of the first partition."""
