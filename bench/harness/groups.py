@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, RunError, log, run
+from .commands import REPOSITORY, log, run
 from .driver import Driver
 from .performance import build_release
 from .plan import HIGHWATER, KAFKA
@@ -81,10 +81,7 @@ def start(stack: contextlib.ExitStack, data: Path, binary: Path, jars: Path) -> 
 def measure(arguments: argparse.Namespace) -> Results:
     """Install Kafka, and run each part on new servers."""
     data, results = options.data_directory(arguments.cache), Results()
-    try:
-        kafka, tools = (install.java_program(name, arguments.cache) for name in ("kafka", "kafka-tools"))
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    kafka, tools = (install.java_program(name, arguments.cache) for name in ("kafka", "kafka-tools"))
     binary = arguments.binary or build_release()
     results.about = {
         "Machine": machine.describe(data),

@@ -25,7 +25,7 @@ class Installed:
     version: str
 
 
-class SkippedError(Exception):
+class SkippedError(RunError):
     """A server cannot be installed. The reason goes on the page, so it names no path or host."""
 
 

@@ -158,10 +158,7 @@ def _stored(node: Server, topic: str) -> int:
 def measure(arguments: argparse.Namespace) -> Results:
     """Install Kafka and MirrorMaker, write the backlogs, and copy them."""
     data, results = options.data_directory(arguments.cache), Results()
-    try:
-        kafka, mirror_maker = (install.java_program(name, arguments.cache) for name in ("kafka", "mirror-maker"))
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    kafka, mirror_maker = (install.java_program(name, arguments.cache) for name in ("kafka", "mirror-maker"))
     binary, program = arguments.binary or build_release(), install.load_generator(arguments.cache)
     versions = f"Kafka {kafka.version.split()[0]} and MirrorMaker {mirror_maker.version}"
     results.about = {"machine": machine.describe(data), "versions": versions}
@@ -189,9 +186,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    results.save(arguments.cache / "mirror.json")
-    pages.report(PAGE, blocks(results), is_smoke=arguments.smoke)
-    return int(results.has_failures())
+    return pages.conclude(results, arguments.cache / "mirror.json", PAGE, blocks, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

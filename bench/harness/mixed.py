@@ -172,10 +172,7 @@ def parse_arguments() -> argparse.Namespace:
 
 def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
     """Measure and write these tables. Return whether a run failed."""
-    try:
-        kafka = install.java_program("kafka", arguments.cache)
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    kafka = install.java_program("kafka", arguments.cache)
     binaries = {HIGHWATER: arguments.binary or build_release()}
     binaries |= {BASELINE: arguments.baseline} if arguments.baseline else {}
     generator = Generator(install.load_generator(arguments.cache), 1, arguments.seconds, 0)

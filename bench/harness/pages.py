@@ -1,5 +1,6 @@
 """Writes the results of a run into the pages of a repository."""
 
+from collections.abc import Callable
 from pathlib import Path
 
 from . import markers, tables
@@ -25,6 +26,15 @@ def report(page: Path, blocks: dict[str, str], *, is_smoke: bool) -> None:
     print("\n\n".join(blocks.values()))
     if not is_smoke:
         _write(page, blocks)
+
+
+def conclude(
+    results: Results, file: Path, page: Path, blocks: Callable[[Results], dict[str, str]], *, is_smoke: bool
+) -> int:
+    """Save the results before they are formatted, report them, and return 1 if a run failed."""
+    results.save(file)
+    report(page, blocks(results), is_smoke=is_smoke)
+    return int(results.has_failures())
 
 
 def _write(page: Path, blocks: dict[str, str]) -> None:

@@ -99,10 +99,7 @@ def blocks(results: Results) -> dict[str, str]:
 def measure(arguments: argparse.Namespace) -> Results:
     """Install both programs, start both servers, and run all rounds."""
     data = options.data_directory(arguments.cache)
-    try:
-        rabbitmq, jars = install.rabbitmq(arguments.cache), install.java_program("perftest", arguments.cache)
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    rabbitmq, jars = install.rabbitmq(arguments.cache), install.java_program("perftest", arguments.cache)
     binary = arguments.binary or build_release()
     rounds, seconds = (1, 3) if arguments.smoke else (arguments.rounds, arguments.seconds)
     version = run([binary, "--version"], 10).split()[1]

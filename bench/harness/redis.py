@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, RunError
+from .commands import REPOSITORY
 from .loads import Generator, wait_until_ready
 from .performance import build_release
 from .results import Figures, Results
@@ -75,10 +75,7 @@ def memory_by_size(program: Path, data: Path, binary: Path, count: int) -> Figur
 def measure(arguments: argparse.Namespace) -> Results:
     """Install Redis, and run the loads."""
     data, results = options.data_directory(arguments.cache), Results()
-    try:
-        programs = install.redis(arguments.cache).path
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    programs = install.redis(arguments.cache).path
     binary, program = arguments.binary or build_release(), install.load_generator(arguments.cache)
     results.about = {"machine": machine.describe(data)}
     rounds, seconds, count = (1, 0.2, 1_000) if arguments.smoke else (arguments.rounds, 2, 10**9 // ENTRY_BYTES)
@@ -101,9 +98,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    results.save(arguments.cache / "redis.json")
-    pages.report(PAGE, blocks(results), is_smoke=arguments.smoke)
-    return int(results.has_failures())
+    return pages.conclude(results, arguments.cache / "redis.json", PAGE, blocks, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

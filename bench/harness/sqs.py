@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, RunError, log, run
+from .commands import REPOSITORY, log, run
 from .loads import Generator, highwater_command
 from .performance import build_release
 from .results import Figures, Results
@@ -77,10 +77,7 @@ def long_polls(generator: Generator, data: Path, binary: Path) -> Figures:
 def measure(arguments: argparse.Namespace) -> Results:
     """Install ElasticMQ, and run the loads."""
     data, results = options.data_directory(arguments.cache), Results()
-    try:
-        elasticmq = install.java_program("elasticmq", arguments.cache)
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    elasticmq = install.java_program("elasticmq", arguments.cache)
     binary = arguments.binary or build_release()
     results.about = {
         "Machine": machine.describe(data),
@@ -114,9 +111,7 @@ def main() -> int:
     add("--seconds", type=options.positive, default=1, help="time of each phase of a run (default: %(default)s)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    results.save(arguments.cache / "sqs.json")
-    pages.report(PAGE, blocks(results), is_smoke=arguments.smoke)
-    return int(results.has_failures())
+    return pages.conclude(results, arguments.cache / "sqs.json", PAGE, blocks, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

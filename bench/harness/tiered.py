@@ -9,7 +9,7 @@ from functools import partial
 
 from . import cells, install, machine, options, pages
 from .bucket import Pair, pair, use_dummy_key, wait_until
-from .commands import REPOSITORY, RunError, run
+from .commands import REPOSITORY, run
 from .performance import build_release
 from .results import Figures, Results
 from .rounds import Cases, interleave
@@ -152,10 +152,7 @@ def measure_history(new_pair: NewPair, results: Results, rounds: int, count: int
 
 def measure(arguments: argparse.Namespace) -> Results:
     """Install MinIO, and run the loads."""
-    try:
-        minio = install.minio(arguments.cache)
-    except install.SkippedError as reason:
-        raise RunError(str(reason)) from None
+    minio = install.minio(arguments.cache)
     data, binary = options.data_directory(arguments.cache), arguments.binary or build_release()
     versions = f"Highwater {run([binary, '--version'], 10).split()[1]}, MinIO {minio.version}"
     results = Results({"Machine": machine.describe(data), "Versions": versions})
@@ -177,9 +174,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    results.save(arguments.cache / "tiered.json")
-    pages.report(PAGE, blocks(results), is_smoke=arguments.smoke)
-    return int(results.has_failures())
+    return pages.conclude(results, arguments.cache / "tiered.json", PAGE, blocks, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":
