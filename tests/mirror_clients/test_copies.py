@@ -6,7 +6,7 @@ import time
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
 
-from jobs import Amqp, Sqs, send_for_a_reason
+from jobs import Amqp, Sqs, Stream, send_for_a_reason
 from mirror import Mirror
 from nodes import BINARY, SECONDS_MAX, until
 from topics import Topics, results
@@ -35,7 +35,7 @@ def test_a_copy_is_read_as_a_log_and_as_a_queue_and_refuses_writes(source, mirro
         mirror.copy.write(name, ["more"])
 
 
-@pytest.mark.parametrize(("kind", "ending"), [(Amqp, "amqp"), (Sqs, "sqs")])
+@pytest.mark.parametrize(("kind", "ending"), [(Amqp, "amqp"), (Sqs, "sqs"), (Stream, "stream")])
 def test_a_queue_adopts_a_copy(source, mirror, name, kind, ending):
     copy(source, mirror, f"{name}-{ending}")
     queue = kind(mirror.nodes, name)
@@ -45,6 +45,20 @@ def test_a_queue_adopts_a_copy(source, mirror, name, kind, ending):
     assert job == "job"
     with pytest.raises(Exception, match="read-only copy"):
         send_for_a_reason(queue)
+
+
+def test_health_names_a_route_into_a_copy(source, mirror, name):
+    copy(source, mirror, f"{name}-amqp")
+    Amqp(mirror.nodes, name).declare()
+    assert f"exchange '{name}-amqp' leads there" in " ".join(mirror.nodes.output("cluster health").split())
+
+
+def test_the_dry_run_of_a_promotion_needs_the_source(start, mirror, name):
+    source = start(1)
+    copy(Topics(source.address("kafka")), mirror, name)
+    mirror.run("promote", "--dry-run")
+    source.kill(1)
+    assert "cannot read from the source" in mirror.run("promote", "--dry-run", fails=True)
 
 
 def test_a_refused_transaction_leaves_no_marker_in_a_copy(source, mirror, name):

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -107,6 +108,13 @@ def test_a_standby_refuses_the_jobs_and_the_workers_of_each_protocol(standby, ki
         kind(standby.nodes, "new").declare()
 
 
+def test_a_standby_counts_messages_and_names_itself_to_a_worker_with_a_lease(standby):
+    queue = Sqs(standby.nodes, "idle").queue
+    assert queue.counts()[0] == 1
+    with pytest.raises(Exception, match="standby"):
+        queue.hide({"ReceiptHandle": "of the source"}, 1)
+
+
 def test_a_standby_keeps_its_copies_and_gets_no_topics_of_its_own(standby):
     with pytest.raises(Exception, match="standby"):
         Sqs(standby.nodes, "idle").queue.delete_queue()
@@ -142,3 +150,23 @@ def test_a_promotion_waits_for_the_workers_of_the_source(start):
         queue.finish(until("a job", queue.take)[1])
         promotion.result()
     assert drain(Sqs(mirror.nodes, "planned")) == ["other"]
+
+
+def test_a_source_that_is_restored_to_older_queues_is_reported_and_not_followed(start):
+    source, mirror = start(1), Mirror(start(1), "restored")
+    queue, data, backup = Sqs(source, "restored"), source.folder / "node-1", source.folder / "backup"
+    queue.declare()
+    queue.send("finished")
+    source.stop(1)
+    shutil.copytree(data, backup)
+    source.start()
+    queue.finish(until("the job", queue.take)[1])
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("the ack is copied", lambda: [it["due"] for it in mirror.nodes.rows("queue list")[0]] == [0])
+    source.kill(1)
+    shutil.rmtree(data)
+    backup.rename(data)
+    source.start()
+    assert "if the source was restored" in mirror.problem("an older state of its queues")
+    mirror.run("failover", "--yes")
+    assert drain(Sqs(mirror.nodes, "restored")) == []

@@ -79,6 +79,32 @@ def test_a_limit_of_attempts_makes_dead_letters(nodes, here, key):
     assert take(here, key, block=0) == [(poison, {"n": "0"})]
 
 
+def test_the_partitions_of_another_topic_are_read_by_offsets(nodes, here, key):
+    nodes.command(f"topic create {key} --partitions 3")
+    producer = Producer({"bootstrap.servers": nodes.address("kafka"), "transactional.id": key})
+    producer.init_transactions(SECONDS_MAX)
+    for value, timestamp in (("a", 9_000), ("aborted", 5_000), ("b", 1_000)):
+        producer.begin_transaction()
+        producer.produce(key, value, partition=2, timestamp=timestamp)
+        producer.flush(SECONDS_MAX)
+        (producer.abort_transaction if value == "aborted" else producer.commit_transaction)(SECONDS_MAX)
+    entries, partition = [("1-0", {"value": "a"}), ("1-4", {"value": "b"})], f"{key}#2"
+    until("all is committed", lambda: here.xrange(partition) == entries)
+    assert (here.xrange(partition, "(1-0"), here.xrevrange(partition, "1-3")) == (entries[1:], entries[:1])
+    assert (here.xlen(partition), here.xlen(f"{key}#0")) == (2, 0)
+    here.xgroup_create(partition, "g", "1-0")
+    assert take(here, partition) == entries[1:]
+    assert here.xack(partition, "g", "1-4") == 1
+    nodes.command(f"queue delete {key} --group g --yes")
+    assert here.xinfo_groups(partition) == []
+    for unknown in (key, f"{key}#3"):
+        with pytest.raises(ResponseError, match=f"'{key}#0' to '{key}#2'"):
+            here.xrange(unknown)
+    for change in ("XADD {} * a 1", "XDEL {} 1-0", "XTRIM {} MAXLEN 0", "EXPIRE {} 1", "XSETID {} 9-9", "DEL {}"):
+        with pytest.raises(ResponseError, match="WRONGTYPE"):
+            here.execute_command(*change.format(partition).split())
+
+
 def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, here, key):
     nodes.command(f"topic create {key}")
     for command in (f"XADD {key} * a 1", f"DEL {key}"):

@@ -107,14 +107,19 @@ impl Service {
     }
 
     fn sqs_worker(&self, queue: &SqsQueue) -> Result<Worker> {
-        let worker = Worker::new(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?;
-        if worker.topic.id == queue.topic { Ok(worker) } else { Err(no_queue(queue.name.as_str())) }
+        of_queue(Worker::new(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?, queue)
     }
 
     /// Like every call to the leader, this first brings the queue group up to date.
     pub(crate) async fn sqs_counts(&self, queue: &SqsQueue) -> Result<Counts> {
-        Ok(self.sqs_worker(queue)?.call(0, Call::Count).await?.counts.unwrap_or_default())
+        let observer = of_queue(Worker::observer(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?, queue)?;
+        Ok(observer.call(0, Call::Count).await?.counts.unwrap_or_default())
     }
+}
+
+/// Fails if the name of the queue belongs to a later topic.
+fn of_queue(worker: Worker, queue: &SqsQueue) -> Result<Worker> {
+    if worker.topic.id == queue.topic { Ok(worker) } else { Err(no_queue(queue.name.as_str())) }
 }
 
 fn no_queue(name: &str) -> ApiError {

@@ -7,7 +7,7 @@
 //!                                                    └─► the queue engine: assignments, erasures and notes
 //! ```
 //!
-//! Owns: the topics of names, and their permissions; the order of ids; expiry.
+//! Owns: the topics of names, other topics among them, and their permissions; the order of ids; expiry.
 //!
 //! Never: keeps state beside the partition's. The reasons are in `docs/adr/144`.
 
@@ -17,6 +17,7 @@ mod entries;
 mod groups;
 mod keys;
 mod leader;
+mod other_topics;
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ pub(crate) use self::calls::{StreamCall, StreamReply};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
 pub(crate) use self::leader::{answer, keep_last_id};
-use crate::queues::{Call, Worker};
+use self::other_topics::{Ids, partition_named};
+use crate::queues::{Call, Declared, Worker};
 use crate::{ApiError, Result, Service};
 
 /// The longest name, in bytes.
@@ -51,6 +53,8 @@ pub struct Stream {
     name: String,
     /// The name of its topic, which rules refer to.
     topic: TopicName,
+    /// Set if the name stands for this partition of another topic.
+    partition: Option<u32>,
 }
 
 /// What a name stands for. Each kind has a topic of its own, so neither has to be asked about the other.
@@ -90,7 +94,10 @@ impl Service {
         {
             return Err(ApiError::invalid(format!("a name must have 1 to {NAME_BYTES_MAX} bytes, and no spaces")));
         }
-        Ok(Stream { service: self.clone(), topic: TopicName::new(&topic_of(&name))?, name })
+        let (image, own) = (self.router.image(), TopicName::new(&topic_of(&name))?);
+        let other = partition_named(&image, &name).filter(|_| image.topic(&own).is_none());
+        let (topic, partition) = other.map_or((own, None), |(topic, number)| (topic, Some(number)));
+        Ok(Stream { service: self.clone(), name, topic, partition })
     }
 
     /// Returns the names of the streams that the client may see.
@@ -127,10 +134,8 @@ impl Stream {
         match found {
             Some(topic) if topic.settings.stream_name() != Some(name) && name_of(topic) != Some(name) => {
                 let advice = "use another name, or create the topic with the setting 'stream.name'";
-                Err(ApiError::new(
-                    ErrorCode::TopicExists,
-                    format!("topic '{}' is not this stream; {advice}", topic.name),
-                ))
+                let text = || format!("topic '{}' is not this stream, so it is not changed; {advice}", topic.name);
+                Err(ApiError::new(ErrorCode::TopicExists, topic.read_only_reason().unwrap_or_else(text)))
             }
             found => Ok(found.cloned()),
         }
@@ -159,11 +164,18 @@ impl Stream {
         names: Option<(GroupId, WorkerId)>,
         call: StreamCall,
     ) -> Result<Option<StreamReply>> {
-        let Some(topic) = self.find(kind)? else { return Ok(None) };
-        let (id, router) = (topic.id, &self.service.router);
+        let found = if call.needs_stream() { self.find(kind)?.map(|topic| (topic, 0)) } else { self.find_entries()? };
+        let Some((topic, partition)) = found else { return Ok(None) };
+        let (id, ids, router) = (topic.id, Ids::of_topic(&topic), &self.service.router);
+        if let Some((group, _)) = &names
+            && ids == Ids::OfOffsets
+            && Declared::of(&router.image(), id, group.as_str()).is_some()
+        {
+            return Err(ApiError::invalid(format!("group '{group}' belongs to a queue; use another name")));
+        }
         let worker = Worker::of_stream(&self.service, topic, names, matches!(call, StreamCall::Take(_)))?;
         let is_deleted = |image: &highwater_metadata::MetadataImage| image.topic_by_id(id).is_none();
-        match worker.call(0, Call::Stream(call)).await {
+        match worker.call(partition, Call::Stream(call)).await {
             Ok(reply) => Ok(Some(reply.stream.map(|reply| *reply).unwrap_or_default())),
             Err(error) if error.code == ErrorCode::UnknownTopic || is_deleted(&router.image()) => {
                 // The leader has deleted an expired stream, and the client may create the next one at once.

@@ -38,6 +38,8 @@ pub struct Summary {
     pub groups: BTreeMap<String, GroupSummary>,
     /// True if the ages, roles and stuck workers of some queues are missing.
     pub lacks_conditions: bool,
+    /// True if the cluster is a standby, whose queues do not read their messages.
+    pub is_standby: bool,
 }
 
 /// The counts of a topic, over the partitions that have a leader.
@@ -103,6 +105,7 @@ impl Summary {
     pub fn omissions(&self) -> Vec<String> {
         let leaderless = self.topics.values().filter(|topic| topic.leaderless > 0).count();
         let unread = self.queues.values().filter(|queue| !queue.unread.is_empty()).count();
+        let why = if self.is_standby { "until this standby fails over" } else { "that could not be read in time" };
         let all = [
             (
                 leaderless > 0,
@@ -111,13 +114,7 @@ impl Summary {
                     count(leaderless, "topic")
                 ),
             ),
-            (
-                unread > 0,
-                format!(
-                    "delayed messages count as waiting in {} that could not be read in time",
-                    count(unread, "queue")
-                ),
-            ),
+            (unread > 0, format!("delayed messages count as waiting in {} {why}", count(unread, "queue"))),
             (
                 self.lacks_conditions,
                 "ages, dead letters and stuck consumers are missing for queues whose node is busy or not upgraded"
@@ -268,7 +265,7 @@ impl Service {
                 partition: Some(partition.get()),
             }));
         }
-        if requests.is_empty() {
+        if requests.is_empty() || summary.is_standby {
             return summary;
         }
         // A partition that fails or is late keeps its counts without delays.
@@ -294,7 +291,8 @@ impl Service {
     async fn summarize(&self, with_groups: bool, with_disk_use: bool) -> Summary {
         let image = self.router.image();
         let (nodes_answering, partitions) = self.cluster_description.count_partitions(with_groups, with_disk_use).await;
-        let mut summary = Summary { nodes: image.nodes().count(), nodes_answering, ..Summary::default() };
+        let (nodes, is_standby) = (image.nodes().count(), image.standby().is_some());
+        let mut summary = Summary { nodes, nodes_answering, is_standby, ..Summary::default() };
         let topics = image.topics().filter(|topic| !topic.is_internal());
         for topic in topics.filter(|topic| self.may(&Access::topic(Operation::Describe, topic.name.as_str()))) {
             let counts = summary.topics.entry(topic.name.clone()).or_default();

@@ -14,6 +14,7 @@
 mod creations;
 mod holdings;
 mod restore;
+mod routes;
 mod snapshot;
 mod sqs;
 

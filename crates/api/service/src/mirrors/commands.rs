@@ -6,10 +6,9 @@ use highwater_metadata::mirror::{
 use highwater_metadata::{Command, CommandError, Context, MetadataRecord, decide};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, FeatureLevel, TopicId, TopicName};
-use wildmatch::WildMatch;
 
 use super::link::Link;
-use super::survey::{KnownSettings, Survey, omission};
+use super::survey::{KnownSettings, Selection, Survey, omission};
 use super::{Bound, SourceError, SourceResult, findings, standby, status};
 use crate::login::Login;
 use crate::{ApiError, Result, Service};
@@ -67,6 +66,10 @@ impl Service {
         };
         if !request.validate_only {
             self.change_mirror(&request.name, command).await?;
+        } else if action == Action::Promote {
+            // A promotion needs the source, so its dry run fails without it.
+            let mut mirror = Mirror::clone(&*self.mirror(&request.name)?);
+            Box::pin(self.plan(&mut mirror)).await.map_err(refusal)?;
         }
         Ok(v1::SteerMirrorResponse { topics: records.iter().filter_map(name).collect() })
     }
@@ -122,8 +125,9 @@ impl Service {
         let (rules, omitted_rules) = survey.rules().await?;
         plan.omissions = [omissions, omitted_rules].concat();
         let is_new = image.mirror(&mirror.name).is_none();
-        let reason = "it exists here too, and gets the password and the rights that it has at the source";
-        plan.omissions.extend(replaced.into_iter().filter(|_| is_new).map(|user| omission("user", user, reason)));
+        let reason = "its password and its rights here are replaced by those at the source";
+        let replaced = replaced.into_iter().filter(|_| is_new);
+        plan.omissions.extend(replaced.map(|user| omission("user", user, reason)));
         plan.acls += rules.map_or(0, |rules| rules.len() as u64);
         for (_, groups) in survey.groups().await {
             plan.groups.extend(groups?.iter().map(|group| link.cleaned(group)));
@@ -142,8 +146,8 @@ fn unmatched(kind: &str, patterns: &Patterns, names: &[String]) -> Vec<v1::Mirro
     let (all, reason) = (["*".to_owned()], format!("the source has no such {kind}, or the login may not describe it"));
     let included = if patterns.included.is_empty() { &all[..] } else { &patterns.included };
     let selects_nothing = |pattern: &&String| {
-        let pattern = WildMatch::new(pattern);
-        !names.iter().any(|name| pattern.matches(name))
+        let selection = Selection::of(&Patterns { included: vec![String::clone(pattern)], excluded: Vec::new() });
+        !names.iter().any(|name| selection.has(name))
     };
     included.iter().filter(selects_nothing).map(|pattern| omission(kind, pattern, &reason)).collect()
 }

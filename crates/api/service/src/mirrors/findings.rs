@@ -6,7 +6,7 @@ use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{Mirror, Stage};
 use highwater_notation::text::{count, rounded_duration};
 use highwater_proto::v1;
-use highwater_types::Timestamp;
+use highwater_types::{Timestamp, TopicId};
 
 use super::status::lag_records;
 use super::{Board, Trouble};
@@ -31,6 +31,10 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
         }
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",
+        Trouble::Reverted => {
+            "if the source was restored, keep the newer state with `highwater mirror failover`, or delete the mirror with \
+             --delete-topics and create it again"
+        }
         Trouble::Local => "look for the cause among the other problems of this cluster",
     }
 }
@@ -51,7 +55,7 @@ pub(super) fn of_node(board: &Board, image: &MetadataImage, mirror: &Mirror, now
         if let Some(topic) = image
             .topic_by_id(id.topic)
             .filter(|it| it.as_copy().is_some_and(|it| it.stage.copies() || it.stage.is_final()))
-            && let Some((_, error)) = progress.trouble.as_ref().filter(|(since, error)| is_due(since, error.kind))
+            && let Some((_, error)) = progress.troubles().find(|(since, error)| is_due(since, error.kind))
         {
             troubles.entry((error.kind, &error.text)).or_default().insert(&topic.name);
         }
@@ -131,9 +135,28 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
     status.problems = problems;
 }
 
+/// Names the copies to which exchanges or dead letters lead. That is no fault while the cluster is being prepared for a move.
+fn of_routes(image: &MetadataImage) -> Vec<v1::Notice> {
+    if image.mirrors().len() == 0 || image.standby().is_some() {
+        return Vec::new();
+    }
+    let notice = |(topic, sender): (TopicId, String)| {
+        let topic = image.topic_by_id(topic)?;
+        let (name, mirror) = (&topic.name, &topic.as_copy()?.mirror);
+        Some(v1::Notice {
+            text: format!(
+                "topic '{name}' is a read-only copy, and {sender} leads there: publishers are refused, and dead letters \
+                 stay in their queues"
+            ),
+            advice: format!("open it with `highwater mirror promote {mirror} {name}`, or change the route"),
+        })
+    };
+    image.routes_to_topics().into_iter().filter_map(notice).take(LISTED_MAX).collect()
+}
+
 impl Service {
     pub(crate) async fn mirror_health(&self) -> v1::ClusterHealthResponse {
-        let mut health = v1::ClusterHealthResponse::default();
+        let mut health = v1::ClusterHealthResponse { notices: of_routes(&self.router.image()), ..Default::default() };
         for mirror in Box::pin(self.list_mirrors(v1::ListMirrorsRequest::default())).await.unwrap_or_default().mirrors {
             let (name, is_paused) = (&mirror.name, mirror.topics.iter().any(|topic| topic.state == "paused"));
             if let Some(lag_ms) = mirror.lag_ms.filter(|lag_ms| *lag_ms >= LAG_MS || is_paused) {

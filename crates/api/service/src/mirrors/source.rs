@@ -75,6 +75,8 @@ pub enum Trouble {
     OutOfRange,
     /// The answer cannot be used.
     Invalid,
+    /// The source of a standby has an older state than it has shown before.
+    Reverted,
     /// Not the source has failed, but this cluster.
     Local,
 }

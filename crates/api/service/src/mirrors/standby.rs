@@ -5,7 +5,7 @@ use bytes::Bytes;
 use highwater_broker::queues::QueueError;
 use highwater_metadata::MetadataImage;
 use highwater_runtime::blocking;
-use highwater_types::{FeatureLevel, LogIndex, Offset, PartitionId, TopicId, TopicPartition, message, wire};
+use highwater_types::{FeatureLevel, LogIndex, Offset, PartitionId, TopicId, TopicName, TopicPartition, message, wire};
 
 use super::link::Link;
 use super::{SourceResult, Trouble};
@@ -62,7 +62,7 @@ fn number(revision: Option<LogIndex>) -> u64 {
 }
 
 impl Service {
-    /// Refuses to look for the messages of a queue that is a copy on a standby, where none becomes deliverable.
+    /// Refuses to look for the messages of a queue on a standby, where a worker would wait for them in vain.
     pub(crate) fn check_not_on_standby(&self, topic: TopicId) -> Result<()> {
         if self.router.image().is_on_standby(topic) { Err(QueueError::Standby.into()) } else { Ok(()) }
     }
@@ -70,7 +70,7 @@ impl Service {
     /// Refuses a new topic on a standby, where it would keep the source's topic of that name from being copied.
     pub(crate) fn check_own_topic(&self, name: &str) -> Result<()> {
         let image = self.router.image();
-        let exists = || image.topics().any(|topic| topic.name.as_str() == name);
+        let exists = || TopicName::new(name).is_ok_and(|name| image.topic(&name).is_some());
         if image.standby().is_none() || exists() || self.mirrors.audit_topic.as_deref() == Some(name) {
             return Ok(());
         }
@@ -133,5 +133,8 @@ pub(super) async fn definitions(
     let image = blocking(move || MetadataImage::from_bytes(&bytes)).await.map_err(|_| ApiError::shutting_down())?;
     let image = image
         .map_err(|error| Trouble::Invalid.with(format!("the definitions of the source cannot be read: {error}")))?;
-    Ok(Some(image).filter(|image| number(image.revision()) > revision))
+    if number(image.revision()) < revision {
+        return Err(Trouble::Reverted.with(format!("{address} has older definitions than the standby")));
+    }
+    Ok(Some(image))
 }

@@ -106,7 +106,7 @@ pub(super) fn stored(fetched: &Fetched, from: Offset) -> Result<Vec<Stored>, Str
             header.is_control || header.record_count == 0 || producer.is_some_and(|id| aborting.contains(&id));
         // The others are checked when they are copied.
         if is_skipped && !verify_crc(&batch) {
-            return Err(format!("the batch at offset {} of the source is damaged", header.base_offset));
+            return Err(damaged(header.base_offset));
         }
         if let Some(producer) = producer.filter(|_| header.is_control && is_abort_marker(&batch)) {
             aborting.remove(&producer);
@@ -136,19 +136,19 @@ pub(super) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Ti
         (cursor.from, last_time) = (header.next_offset(), header.max_timestamp);
         match committed {
             Some(batch) if header.base_offset < cursor.next => compare(cursor, &batch, header.base_offset, rules)?,
-            Some(batch) => match ValidBatch::copy_of(batch, absent) {
+            Some(batch) => match copy_of(batch, header.base_offset, absent) {
                 Ok(copy) => {
                     done.skip_to(header.base_offset, last_time, absent)?;
                     done.batches.push(copy);
                     done.cursor.next = header.next_offset();
                 }
-                Err(_) if rules.skips_unusable => {}
+                Err(stop) if stop.is_skippable && rules.skips_unusable => {}
                 // What precedes the batch is stored first, and the next fetch stops at it.
                 Err(_) if !done.batches.is_empty() => {
                     done.cursor.from = done.cursor.next;
                     return Ok(done);
                 }
-                Err(error) => return Err(Stop { reason: unreadable(header.base_offset, &error), is_skippable: true }),
+                Err(stop) => return Err(stop),
             },
             None => {}
         }
@@ -178,10 +178,22 @@ impl Translated {
     }
 }
 
+/// A damaged batch cannot be skipped, because the next fetch, or another replica of the source, may have it whole.
+fn copy_of(batch: Bytes, base_offset: Offset, absent: Absent) -> Result<ValidBatch, Stop> {
+    ValidBatch::copy_of(batch.clone(), absent).map_err(|error| match verify_crc(&batch) {
+        true => Stop { reason: unreadable(base_offset, &error), is_skippable: true },
+        false => damaged(base_offset).into(),
+    })
+}
+
 /// Compares a batch that begins inside the copy with the end of that.
 fn compare(cursor: &mut Cursor, batch: &Bytes, base_offset: Offset, rules: Rules) -> Result<(), String> {
-    // A batch that cannot be stored is a hole in the copy.
-    let Ok(copy) = ValidBatch::copy_of(batch.clone(), Absent::Holes) else { return Ok(()) };
+    let copy = match copy_of(batch.clone(), base_offset, Absent::Holes) {
+        Ok(copy) => copy,
+        // A batch that cannot be stored is a hole in the copy.
+        Err(stop) if stop.is_skippable => return Ok(()),
+        Err(stop) => return Err(stop.reason),
+    };
     for record in records(copy.into_bytes()).map_err(|error| unreadable(base_offset, &error))? {
         let record = record.map_err(|error| unreadable(base_offset, &error))?;
         let differs = cursor.check.take_if(|check| check.offset == record.offset).is_some_and(|check| check != record);
@@ -196,6 +208,10 @@ fn compare(cursor: &mut Cursor, batch: &Bytes, base_offset: Offset, rules: Rules
 
 fn diverged(offset: Offset) -> String {
     format!("the source differs from the copy at offset {offset}; it has lost records, as after an unclean election")
+}
+
+fn damaged(offset: Offset) -> String {
+    format!("the batch at offset {offset} of the source is damaged")
 }
 
 fn unreadable(offset: Offset, error: &BatchError) -> String {

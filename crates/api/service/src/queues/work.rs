@@ -29,7 +29,6 @@ impl Service {
             Some(_) => return Err(ApiError::invalid("the first message of a worker's stream must be `open`")),
         };
         let mut worker = Worker::new(&self, &open.topic, &open.group, &open.worker, open.partition)?;
-        self.check_not_on_standby(worker.topic.id)?;
         let config = self.prepare_queue(&open.topic, &worker.group, open.partition).await?;
         worker.is_pinned &= open.is_pinned || !open.credit_lapses;
         worker.is_polling = open.is_polling;

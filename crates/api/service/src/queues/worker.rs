@@ -76,6 +76,18 @@ pub(super) fn own_name(group: &str) -> Result<WorkerId> {
 impl Worker {
     /// An empty name is generated.
     pub(crate) fn new(service: &Service, topic: &str, group: &str, name: &str, partition: Option<u32>) -> Result<Self> {
+        let worker = Self::observer(service, topic, group, name, partition)?;
+        service.check_not_on_standby(worker.topic.id).map(|()| worker)
+    }
+
+    /// Returns one that only counts, which a standby allows.
+    pub(crate) fn observer(
+        service: &Service,
+        topic: &str,
+        group: &str,
+        name: &str,
+        partition: Option<u32>,
+    ) -> Result<Self> {
         let generated = || WorkerId::new(&format!("worker-{}", service.clock.unique_id().simple()));
         Ok(Self {
             service: service.clone(),

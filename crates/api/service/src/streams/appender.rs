@@ -82,7 +82,7 @@ impl Service {
         for (index, slot) in slots.iter().enumerate() {
             match slot.outcome() {
                 Ok(Ok(outcome)) => added.push(outcome),
-                Ok(Err(original)) => added.push(Box::pin(Log(&replica.handle).original(original)).await),
+                Ok(Err(original)) => added.push(Box::pin(Log::of_stream(&replica.handle).original(original)).await),
                 Err(error) if slots.iter().skip(index).any(Slot::is_stored) => {
                     return Ok((added, Some(crate::forward::done_in_part("some of the entries are stored", &error))));
                 }

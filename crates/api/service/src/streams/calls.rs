@@ -6,9 +6,9 @@ use bytes::Bytes;
 use highwater_groups::queue::assignment::{Assigned, Assignee, Transfer};
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_proto::v1;
-use highwater_types::record_id::ID_HEADER;
 use highwater_types::{Offset, RecordId, Timestamp, codes, message, oneof};
 
+use super::Ids;
 use crate::queues::Proto;
 
 #[derive(Clone, Debug)]
@@ -90,6 +90,19 @@ impl StreamCall {
         matches!(self, Self::Wait { .. } | Self::WaitForMessage {})
     }
 
+    /// Returns whether the call changes the records or the name, which is not done to other topics.
+    pub(super) const fn needs_stream(&self) -> bool {
+        matches!(
+            self,
+            Self::Add(_)
+                | Self::Delete { .. }
+                | Self::Trim(_)
+                | Self::SetLast(_)
+                | Self::Expire { .. }
+                | Self::Value(_)
+        )
+    }
+
     pub(crate) const fn only_reads(&self) -> bool {
         matches!(
             self,
@@ -131,6 +144,8 @@ pub(crate) struct StreamReply {
     pub(super) failure: Option<Proto<v1::Error>>,
     pub(super) refused: Option<Refused>,
     pub(super) records: Vec<Proto<v1::Record>>,
+    /// How they get their ids.
+    pub(super) ids: Ids,
     /// True if a read has ended because the answer is full.
     pub(super) has_more: bool,
     pub(super) results: Vec<bool>,
@@ -147,7 +162,7 @@ pub(crate) struct StreamReply {
 message! {
     StreamReply {
         count = 1, added = 2, failure = 3, refused = 4, records = 5, has_more = 6, results = 7, removals = 8, summary = 9,
-        groups = 10, assigned = 11, assignees = 12, next = 13, kind = 14, members = 15,
+        groups = 10, assigned = 11, assignees = 12, next = 13, kind = 14, members = 15, ids = 16,
     }
 }
 
@@ -219,19 +234,6 @@ codes! { Refused { NotAbove = 0, Exhausted = 1, BelowDeleted = 2, BelowLength = 
 pub struct Entry {
     pub id: RecordId,
     pub record: v1::Record,
-}
-
-impl Entry {
-    pub(super) fn of(record: v1::Record) -> Self {
-        Self { id: id_of(&record), record }
-    }
-}
-
-pub(super) fn id_of(record: &v1::Record) -> RecordId {
-    let header =
-        record.headers.iter().find(|header| header.name == ID_HEADER).and_then(|header| header.value.as_deref());
-    let (offset, ms) = (Offset::from_wire(record.offset).unwrap_or_default(), record.timestamp_ms.unwrap_or(0));
-    RecordId::of(offset, Timestamp::from_ms(ms), header)
 }
 
 /// Up to `max` of the ids from `first` to `last`.

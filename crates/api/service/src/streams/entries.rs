@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
 
 use super::calls::{Added, Additions, Entry, LastId, NewEntry, References, Refused, Removal, Span, Summary, Trim};
-use super::{Kind, Stream, StreamCall};
+use super::{Kind, Stream, StreamCall, StreamReply, partition_named};
 use crate::produce::plain::bytes_at_most;
 use crate::queues::Proto;
 use crate::traces::{Delivered, Publishing};
@@ -94,8 +95,9 @@ impl Stream {
                     return Ok(None);
                 };
                 span.max = span.max.saturating_sub(page.records.len());
-                self.deliver(None, page.records, &mut found).await?;
-                let last = found.entries.last().map(|entry| entry.id).filter(|_| page.has_more && span.max > 0);
+                let has_more = page.has_more && span.max > 0;
+                self.deliver(None, page, &mut found).await?;
+                let last = found.entries.last().map(|entry| entry.id).filter(|_| has_more);
                 match last.and_then(|id| if span.is_reversed { id.previous() } else { id.next() }) {
                     Some(next) if span.is_reversed => span.last = next,
                     Some(next) => span.first = next,
@@ -110,24 +112,20 @@ impl Stream {
         Box::pin(async move {
             self.service.check_consumer_quota()?;
             let call = StreamCall::Read(Span::from(first, limits.count));
-            let mut records = self.ask("read_stream", Read, Kind::Entries, call).await?.unwrap_or_default().records;
+            let mut page = self.ask("read_stream", Read, Kind::Entries, call).await?.unwrap_or_default();
             let (mut found, mut bytes) = (Entries::default(), 0);
-            let fitting = records.iter().take_while(|record| {
+            let fitting = page.records.iter().take_while(|record| {
                 bytes += bytes_at_most(&record.0);
                 bytes <= limits.bytes
             });
-            records.truncate(fitting.count().max(1));
-            self.deliver(None, records, &mut found).await.map(|()| found)
+            page.records.truncate(fitting.count().max(1));
+            self.deliver(None, page, &mut found).await.map(|()| found)
         })
     }
 
     /// Charges records to the client, and adds them to an answer. One that holds memory must not wait for more.
-    pub(super) async fn deliver(
-        &self,
-        group: Option<&str>,
-        records: Vec<Proto<v1::Record>>,
-        to: &mut Entries,
-    ) -> Result<()> {
+    pub(super) async fn deliver(&self, group: Option<&str>, reply: StreamReply, to: &mut Entries) -> Result<()> {
+        let StreamReply { records, ids, .. } = reply;
         if records.is_empty() {
             return Ok(());
         }
@@ -148,9 +146,9 @@ impl Stream {
         service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
         let tracer = service.tracer();
         for Proto(record) in records.iter().take_while(|_| tracer.is_on()) {
-            tracer.deliver((self.topic.as_str(), 0), group, Delivered::Record(record));
+            tracer.deliver((self.topic.as_str(), self.partition.unwrap_or(0)), group, Delivered::Record(record));
         }
-        to.entries.extend(records.into_iter().map(|record| Entry::of(record.0)));
+        to.entries.extend(records.into_iter().map(|Proto(record)| Entry { id: ids.of(&record), record }));
         Ok(())
     }
 
@@ -158,8 +156,11 @@ impl Stream {
     pub fn wait(&self, first: RecordId) -> BoxFuture<'_, Result<()>> {
         Box::pin(self.service.while_allowed(async move {
             if self.ask("read_stream", Read, Kind::Entries, StreamCall::Wait { first }).await?.is_none() {
+                let has_topic = |image: &MetadataImage| {
+                    image.topic(&self.topic).is_some() || partition_named(image, &self.name).is_some()
+                };
                 tokio::select! {
-                    () = self.service.router.until(|image| image.topic(&self.topic).is_some()) => {}
+                    () = self.service.router.until(has_topic) => {}
                     () = self.service.shutdown.requested() => return Err(ApiError::new(ErrorCode::ShuttingDown, "the node is stopping")),
                 }
             }
@@ -178,8 +179,8 @@ impl Stream {
             let (operation, mut ends) = (if has_ends { Read } else { Describe }, Entries::default());
             let call = self.ask("describe_stream", operation, Kind::Entries, StreamCall::Describe { has_ends });
             let Some(reply) = call.await? else { return Ok(None) };
-            self.deliver(None, reply.records, &mut ends).await?;
-            Ok(Some((reply.summary.unwrap_or_default(), ends)))
+            let summary = reply.summary.unwrap_or_default();
+            self.deliver(None, reply, &mut ends).await.map(|()| Some((summary, ends)))
         })
     }
 

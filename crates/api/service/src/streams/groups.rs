@@ -120,11 +120,11 @@ impl Group {
             let (service, mut taken) = (&self.stream.service, Entries::default());
             service.check_consumer_quota()?;
             let take = Take { max: limits.count.min(limits::ACQUIRE_MAX), bytes_max: limits.bytes, assigns };
-            let records = self.ask("receive", Read, StreamCall::Take(take)).await?.records;
-            if let Ok(Some(topic)) = self.stream.find(Kind::Entries) {
+            let reply = self.ask("receive", Read, StreamCall::Take(take)).await?;
+            if let Ok(Some((topic, _))) = self.stream.find_entries() {
                 service.note_poll(topic.id, self.name.as_str(), self.worker.as_str());
             }
-            self.stream.deliver(Some(self.name.as_str()), records, &mut taken).await.map(|()| taken)
+            self.stream.deliver(Some(self.name.as_str()), reply, &mut taken).await.map(|()| taken)
         })
     }
 
@@ -176,7 +176,7 @@ impl Group {
             while !offsets.is_empty() {
                 let page = self.ask("receive", Read, StreamCall::Fetch { offsets: offsets.clone() }).await?;
                 offsets.drain(..usize::try_from(page.count).unwrap_or(usize::MAX).clamp(1, offsets.len()));
-                self.stream.deliver(Some(self.name.as_str()), page.records, &mut found).await?;
+                self.stream.deliver(Some(self.name.as_str()), page, &mut found).await?;
             }
             Ok(found)
         })

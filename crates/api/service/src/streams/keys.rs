@@ -94,7 +94,7 @@ impl Stream {
         grant.end(service.unless_isolated(ACTION, pin!(create)).await)
     }
 
-    /// Returns whether the name has a stream. A topic that is no stream does not count.
+    /// Returns whether the name has a stream. Another topic counts if it can be read under the name.
     pub fn exists(&self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             match self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Length {}).await {

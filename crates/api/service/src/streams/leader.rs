@@ -19,7 +19,7 @@ pub(super) use self::delete::erase;
 pub(crate) use self::delete::keep_last_id;
 pub(super) use self::log::{ADDED_NOTE, Log};
 use super::calls::{Additions, Span, Summary};
-use super::{StreamCall, StreamReply};
+use super::{Ids, StreamCall, StreamReply};
 use crate::forward::is_not_led;
 use crate::local_replica::LocalReplica;
 use crate::queues::{LocalQueue, Proto};
@@ -48,7 +48,7 @@ pub(crate) async fn answer(
     if call.only_reads() {
         queue.confirm_leader().await?;
     }
-    leader.answer(call).await
+    Ok(StreamReply { ids: leader.log().1, ..leader.answer(call).await? })
 }
 
 impl Leader<'_> {
@@ -98,7 +98,7 @@ impl Leader<'_> {
     }
 
     fn log(&self) -> Log<'_> {
-        Log(&self.replica.handle)
+        Log(&self.replica.handle, Ids::of_topic(&self.replica.topic))
     }
 
     async fn add(&self, additions: &Arc<Additions>) -> Result<StreamReply> {

@@ -180,13 +180,19 @@ fn a_restored_cluster_survives_a_crash_at_any_step_of_its_first_start() {
 
 #[test]
 fn a_mirror_is_promoted_after_faults_on_both_sides() {
-    run_seeds(ONE, mirror::promoted, 2);
-    run_seeds(THREE, mirror::promoted, 2);
+    run_seeds(ONE, mirror::promoted::<false>, 2);
+    run_seeds(THREE, mirror::promoted::<false>, 2);
 }
 
 #[test]
 fn a_mirror_fails_over_during_faults() {
-    run_seeds(THREE, mirror::failed_over, 2);
+    run_seeds(THREE, mirror::failed_over::<false>, 2);
+}
+
+#[test]
+fn a_standby_keeps_the_ends_of_jobs_through_faults() {
+    run_seeds(THREE, mirror::promoted::<true>, 1);
+    run_seeds(THREE, mirror::failed_over::<true>, 2);
 }
 
 /// Runs a schedule with `count` seeds, or with those that the environment names.

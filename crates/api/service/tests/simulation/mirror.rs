@@ -1,5 +1,6 @@
 //! Runs with a mirror of a model of Kafka, with faults on both sides.
 
+mod jobs;
 mod source;
 
 use std::rc::Rc;
@@ -16,10 +17,11 @@ use crate::host::{Entrance, Host};
 use crate::power_loss::produce;
 use crate::transactions::STUCK_MS;
 use crate::transactions::check::read;
-use crate::transactions::clients::Clients;
+use crate::transactions::clients::{Clients, located};
 use crate::world::World;
 
 const NAME: &str = "old";
+const STEP_MS: u64 = 10;
 const FAULTS_MS: u64 = 12_000;
 
 struct Run<'a> {
@@ -29,14 +31,18 @@ struct Run<'a> {
 }
 
 /// The source becomes quiet after the faults. The copy then has all its committed records, and the position of its group.
-pub fn promoted(world: &mut World) {
-    let Some(mut run) = Run::begin(world) else { return };
+pub fn promoted<const IS_STANDBY: bool>(world: &mut World) {
+    let Some(mut run) = Run::begin(world, IS_STANDBY) else { return };
     run.disturb(FAULTS_MS);
     run.heal();
     run.clients.is_ending.set(true);
     run.source.state().logs.iter_mut().for_each(|log| log.end_transaction(true));
     run.steer(v1::MirrorAction::Promote);
     let Some(ends) = run.compare() else { return };
+    if IS_STANDBY {
+        let finished = run.source.state().logs.each_ref().map(|log| log.jobs.finished.len());
+        run.compare_jobs(finished);
+    }
     let group = run.call(|node| async move {
         node.client.describe_group(v1::DescribeGroupRequest { group: GROUP.to_owned() }).await.ok()?.group
     });
@@ -48,30 +54,37 @@ pub fn promoted(world: &mut World) {
 }
 
 /// The topics are opened in the middle of the faults, while the source goes on. Nothing is copied after that.
-pub fn failed_over(world: &mut World) {
-    let Some(mut run) = Run::begin(world) else { return };
+pub fn failed_over<const IS_STANDBY: bool>(world: &mut World) {
+    let Some(mut run) = Run::begin(world, IS_STANDBY) else { return };
     run.disturb(FAULTS_MS / 2);
+    let Some(promised) = run.promised_jobs() else { return };
     run.steer(v1::MirrorAction::FailOver);
     run.advance(FAULTS_MS / 2, &|_| false);
     run.heal();
-    run.compare();
+    if run.compare().is_some() && IS_STANDBY {
+        run.compare_jobs(promised);
+    }
 }
 
 impl<'a> Run<'a> {
-    fn begin(world: &'a mut World) -> Option<Self> {
+    fn begin(world: &'a mut World, standby: bool) -> Option<Self> {
         assert!(world.form());
         let mut run = Self { source: Source::new(world.clients.dice()), world, clients: Rc::default() };
         let (source, clients) = (run.source.clone(), Rc::clone(&run.clients));
         run.world.local.spawn_local(async move {
             while !clients.is_ending.get() {
                 source.step();
-                sleep(Duration::from_millis(10)).await;
+                sleep(Duration::from_millis(STEP_MS)).await;
             }
         });
-        run.call(|node| async move {
+        run.call(move |node| async move {
             let settings = v1::MirrorSettings { addresses: vec![ADDRESSES[0].to_owned()], ..Default::default() };
-            let request =
-                v1::CreateMirrorRequest { name: NAME.to_owned(), settings: Some(settings), ..Default::default() };
+            let request = v1::CreateMirrorRequest {
+                name: NAME.to_owned(),
+                settings: Some(settings),
+                standby,
+                ..Default::default()
+            };
             let _may_exist = node.client.create_mirror(request).await;
             partitions(node).await?.iter().all(|it| it.copied > Some(0)).then_some(())
         })?;
@@ -129,18 +142,57 @@ impl<'a> Run<'a> {
         });
     }
 
+    /// Returns for each partition how many jobs had ended at the time up to which the status says that everything is copied.
+    fn promised_jobs(&mut self) -> Option<[usize; 2]> {
+        let source = self.source.clone();
+        self.call(move |node| {
+            let (source, asked_at) = (source.clone(), source.state().steps.len());
+            async move {
+                let lags = partitions(node).await?.iter().map(|it| it.lag_ms).collect::<Option<Vec<_>>>()?;
+                let steps_ago = usize::try_from(lags.into_iter().max()? / STEP_MS + 1).ok()?;
+                Some(asked_at.checked_sub(steps_ago + 1).map_or([0; 2], |step| source.state().steps[step]))
+            }
+        })
+    }
+
+    /// Checks that each replica has a state that the queue had at the source, with at least so many finished jobs.
+    fn compare_jobs(&mut self, promised: [usize; 2]) {
+        let Some(copied) = self.call(|node| async { partitions(node).await }) else { return };
+        let (state, mut wrong) = (self.source.state(), None);
+        for node in self.world.hosts.iter().filter_map(Host::entrance) {
+            for ((partition, log), promised) in (0..).zip(&state.logs).zip(promised) {
+                let image =
+                    node.router.open_partition(located(&node, (TOPIC, partition)).unwrap()).unwrap().queues().image();
+                let ended = |offset| image.queue(&jobs::group()).and_then(|queue| jobs::outcome(queue, offset));
+                let is_copied = |offset: Offset| Some(offset.get()) < copied[partition as usize].copied;
+                let is_lost = |(offset, dies): &&(Offset, bool)| is_copied(*offset) && ended(*offset) != Some(*dies);
+                let is_invented = |(offset, _): &&(Offset, u64)| {
+                    let is_alike = |dies| log.jobs.finished.contains(&(*offset, dies));
+                    is_copied(*offset) && !ended(*offset).is_none_or(is_alike)
+                };
+                let lost = log.jobs.finished[..promised].iter().find(is_lost);
+                let invented = log.committed.iter().find(is_invented);
+                if lost.is_some() || invented.is_some() || image.source_end().is_some() {
+                    wrong =
+                        Some(format!("partition {partition}: lost {lost:?}, invented {invented:?}, or not released"));
+                }
+            }
+        }
+        wrong.into_iter().for_each(|text| self.world.history.object("finished_jobs_stay_finished", text));
+    }
+
     /// Waits until the topic is open. Checks that each replica has the records of the source up to the end of the copy, and
     /// then what was written here. Returns these ends.
     fn compare(&mut self) -> Option<[Offset; 2]> {
-        let ends = self.call(|node| async move {
+        let (copied, ends): (Vec<_>, Vec<_>) = self.call(|node| async move {
             node.router.topic(&TOPIC.parse().unwrap()).ok().filter(|topic| topic.as_copy().is_none())?;
-            partitions(node).await?.iter().map(|it| Offset::new(it.opens_at?)).collect::<Option<Vec<_>>>()
+            partitions(node).await?.iter().map(|it| Offset::new(it.copied?).zip(Offset::new(it.opens_at?))).collect()
         })?;
         for (partition, end) in (0..).zip(ends.iter().copied()) {
             let written = self.call(move |node| produce(node, (TOPIC, partition), 0))?;
             self.advance(STUCK_MS, &World::have_caught_up);
             let mut expected = self.source.state().logs[partition as usize].committed.clone();
-            expected.retain(|(offset, _)| *offset < end);
+            expected.retain(|(offset, _)| *offset < copied[partition as usize]);
             expected.sort_unstable();
             // An attempt whose answer was late may be stored too.
             expected.extend((end.get()..=written.get()).filter_map(Offset::new).map(|offset| (offset, 0)));

@@ -105,7 +105,7 @@ pub(super) fn lag(ms: Option<u64>) -> String {
 }
 
 fn omitted(omissions: &[OmissionRow], page: Page) -> Option<String> {
-    let table = Table::new(["NOT TAKEN OVER", "NAME", "REASON"]).wrap(["REASON"]);
+    let table = Table::new(["CHECK", "NAME", "REASON"]).wrap(["REASON"]);
     (!omissions.is_empty())
         .then(|| table.rows(omissions.iter().map(|it| (&it.kind, &it.name, &it.reason))).render(page))
 }

@@ -100,7 +100,9 @@ fn create(image: &MetadataImage, new: &Mirror) -> Result<Decision, CommandError>
         format!("the cluster has reached the limit of {MIRRORS_MAX} mirrors; delete unused ones")
     } else if let Some(other) = image.standby().or(image.mirrors().next().filter(|_| new.is_standby)) {
         format!("a standby has only one mirror, and this cluster has '{}'; delete that first", other.name)
-    } else if let Some(own) = new.definitions(image).iter().find(|record| new.is_standby && !is_of_logins(record)) {
+    } else if let Some(own) =
+        new.is_standby.then(|| new.definitions(image).into_iter().find(|it| !is_of_logins(it))).flatten()
+    {
         let what = match own {
             MetadataRecord::QuotaSet(_) => "quotas",
             MetadataRecord::GroupConfigured { .. } => "settings of groups",

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_broker::partition::PartitionHandle;
 use highwater_metadata::mirror::MirrorCommand;
 use highwater_runtime::blocking;
 use highwater_types::{Offset, Timestamp};
@@ -161,12 +162,8 @@ impl Copier {
         let (is_standby, served) = (self.mirror.is_standby, self.counter + 1);
         let Some(part) = self.part(key) else { return };
         // The queues of a standby must have their copies of old messages first, so its start follows with them.
-        let start = Some(log_start.min(cursor.next)).filter(|_| part.terms.follows_start && !is_standby);
-        let log_start = part.handle.watermarks().log_start;
-        // What the queues here have not finished stays, as it does past retention.
-        let start =
-            start.filter(|start| *start > log_start).map(|it| part.handle.needed_by_queues().unwrap_or(it).min(it));
-        let start = start.filter(|start| *start > log_start);
+        let follows_start = part.terms.follows_start && !is_standby;
+        let start = follows_start.then(|| new_start(&part.handle, log_start.min(cursor.next))).flatten();
         let (handle, term, is_empty) = (part.handle.clone(), part.term, batches.is_empty());
         let finish = move |copier: &mut Self| {
             let Some(part) = copier.part(key) else { return };
@@ -215,6 +212,14 @@ impl Copier {
             is_news && part.terms.tombstone_ms.is_some_and(|kept_ms| now.ms_since(since) >= kept_ms)
         })
     }
+}
+
+/// Returns the offset below which a copy can delete records that its source has deleted, if it has any. What the queues here
+/// have not finished stays, as it does past retention.
+fn new_start(copy: &PartitionHandle, of_source: Offset) -> Option<Offset> {
+    let present = copy.watermarks().log_start;
+    let start = if of_source > present { copy.needed_by_queues().unwrap_or(of_source).min(of_source) } else { present };
+    (start > present).then_some(start)
 }
 
 /// Fetches and checks batches. Returns their size, the time of the answer, and the result of each partition.

@@ -76,6 +76,8 @@ pub(in crate::mirrors) struct Progress {
     aim: Option<(Offset, Timestamp)>,
     /// The last failure, and the time of the first one since a success.
     pub(in crate::mirrors) trouble: Option<(Timestamp, SourceError)>,
+    /// The same for a standby's queues, which can fail while the records are copied.
+    queues_trouble: Option<(Timestamp, SourceError)>,
     pub(in crate::mirrors) end: Option<CopyEnd>,
 }
 
@@ -92,6 +94,15 @@ impl Progress {
 
     pub(super) fn fail(&mut self, now: Timestamp, error: SourceError) {
         self.trouble = Some((self.trouble.as_ref().map_or(now, |(since, _)| *since), error));
+    }
+
+    pub(super) fn note_queues(&mut self, now: Timestamp, failure: Option<SourceError>) {
+        let since = self.queues_trouble.as_ref().map_or(now, |(since, _)| *since);
+        self.queues_trouble = failure.map(|error| (since, error));
+    }
+
+    pub(in crate::mirrors) fn troubles(&self) -> impl Iterator<Item = &(Timestamp, SourceError)> {
+        self.trouble.iter().chain(self.queues_trouble.iter().filter(|_| self.end.is_none()))
     }
 
     /// Notes that the copy has reached an offset, and that the source had an end at some time.

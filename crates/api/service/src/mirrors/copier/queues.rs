@@ -56,12 +56,14 @@ impl Copier {
 
     fn adopt(&mut self, key: Key, state: QueueState, asked_at: Timestamp) {
         let now = self.now();
-        // A leader that was deposed has an older state.
-        let Some(part) = self.part(key).filter(|it| it.stage.copies() && it.revision <= Some(state.revision)) else {
-            return;
-        };
+        let Some(part) = self.part(key).filter(|it| it.stage.copies()) else { return };
         let bytes = state.image.as_ref().map_or(0, bytes::Bytes::len);
         part.queues_due = now + POLL_INTERVAL.max(Duration::from_millis((bytes / BYTES_PER_MS) as u64));
+        // A leader that was deposed has an older state for a moment, and a source that was restored has one for good.
+        if part.revision > Some(state.revision) {
+            let error = Trouble::Reverted.with("the source has an older state of its queues than the copy");
+            return self.note(key.0, |progress| progress.note_queues(asked_at, Some(error)));
+        }
         part.is_adopting = true;
         if part.revision.is_some_and(|known| known != state.revision) {
             part.queues_changed_at = now;
@@ -95,10 +97,11 @@ impl Copier {
             let now = copier.service.clock.now();
             let Some(part) = copier.part(key) else { return };
             (part.is_adopting, part.revision) = (false, revision.clone().ok().flatten());
-            copier.note(key.0, |progress| match revision {
-                Ok(_) if is_current => progress.queues_at = Some(asked_at),
-                Ok(_) => {}
-                Err(error) => progress.fail(now, error),
+            copier.note(key.0, |progress| {
+                if revision.is_ok() && is_current {
+                    progress.queues_at = Some(asked_at);
+                }
+                progress.note_queues(now, revision.err());
             });
         });
     }

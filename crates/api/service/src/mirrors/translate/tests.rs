@@ -164,8 +164,14 @@ fn nothing_is_copied_beyond_the_last_stable_offset() {
 #[test]
 fn a_batch_that_cannot_be_stored_stops_the_copy_until_its_loss_is_accepted() {
     let (mut source, mut log) = (Source::of(&[(0, 1), (0, 1)]), Vec::new());
-    source.batches[1] = [&source.batches[1][..source.batches[1].len() - 1], b"\xff"].concat().into();
-    assert!(source.copy(&mut log, 9, false).unwrap_err().contains("at offset 2"));
+    // Its record count is too high, under a correct checksum.
+    let mut bytes = source.batches[1].to_vec();
+    bytes[60] = 7;
+    let step = |crc: u32, _| (crc >> 1) ^ (0x82F6_3B78 * (crc & 1));
+    let crc = !bytes[21..].iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step));
+    bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    source.batches[1] = bytes.into();
+    assert!(source.copy(&mut log, 9, false).unwrap_err().contains("at offset 2 cannot be stored"));
     assert_eq!(end_of(&log).get(), 2);
     let next = |log: &[Bytes], skips_unusable| {
         let (cursor, rules) = (cursor_of(log), Rules { skips_unusable, ..Rules::default() });
@@ -175,4 +181,16 @@ fn a_batch_that_cannot_be_stored_stops_the_copy_until_its_loss_is_accepted() {
     let hole = placed(next(&log, true).unwrap().batches[0].bytes(), end_of(&log));
     log.push(hole);
     assert_eq!(next(&log, false).unwrap().cursor.from.get(), 4, "the next leader accepts the hole");
+}
+
+#[test]
+fn a_damaged_batch_is_neither_skipped_nor_taken_for_a_hole() {
+    let (mut source, mut log) = (Source::of(&[(0, 1)]), Vec::new());
+    source.copy(&mut log, 9, false).unwrap();
+    source.batches[0] = [&source.batches[0][..source.batches[0].len() - 1], b"\xff"].concat().into();
+    for cursor in [Cursor::default(), cursor_of(&log)] {
+        let rules = Rules { skips_unusable: true, source_removes: true, ..Rules::default() };
+        let stop = translate(cursor, &source.fetch(Offset::ZERO, 9), rules, Timestamp::default()).unwrap_err();
+        assert!(stop.reason.contains("is damaged") && !stop.is_skippable, "{stop:?}");
+    }
 }

@@ -51,7 +51,6 @@ impl Worker {
             looks_until: began + LOOK_TIMEOUT,
         };
         Box::pin(async move {
-            self.service.check_not_on_standby(self.topic.id)?;
             match gathering.run().await {
                 Err(error) if gathering.taken.messages.is_empty() => Err(error),
                 _ => Ok(gathering.taken),

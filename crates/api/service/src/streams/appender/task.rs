@@ -125,7 +125,7 @@ impl Appender {
             return Err(AppendError::NotLeader { leader: None }.into());
         }
         let foreign = self.foreign.filter(|(its, _)| *its == term).map(|(_, ms)| RecordId { ms, sequence: u64::MAX });
-        let last = Log(handle).last_id(true).await?;
+        let last = Log::of_stream(handle).last_id(true).await?;
         let (floor, room) =
             (last.max(foreign.unwrap_or_default()), Room { is_move: false, guard: Some(Default::default()) });
         self.known = Some(Known { term, last: Last::Known(floor), room });
@@ -200,7 +200,7 @@ impl Appender {
     }
 
     async fn set_last(&mut self, replica: &LocalReplica, wanted: LastId) -> Result<Option<Refused>> {
-        let (log, LastId { id, entries_added, deleted_id }) = (Log(&replica.handle), wanted);
+        let (log, LastId { id, entries_added, deleted_id }) = (Log::of_stream(&replica.handle), wanted);
         let last = self.read_end(replica).await?;
         let refusals = [
             (id < log.0.erased().deleted_id(), Refused::BelowDeleted),

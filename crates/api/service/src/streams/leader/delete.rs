@@ -104,7 +104,7 @@ pub(in crate::streams) async fn erase(log: Log<'_>, erasure: Erasure) -> Result<
 
 /// Records the last id of a stream, before its records are deleted by their offsets.
 pub(crate) async fn keep_last_id(partition: &PartitionHandle) -> Result<()> {
-    let log = Log(partition);
+    let log = Log::of_stream(partition);
     erase(log, Erasure { last_id: log.last_id(true).await?, ..Erasure::default() }).await.map(drop)
 }
 
@@ -113,8 +113,7 @@ pub(super) async fn trim_after_add(service: &Service, replica: &LocalReplica, tr
     if trim.lazy_max.is_none() {
         return self::trim(replica, trim).await.map(drop);
     }
-    let is_due =
-        !matches!(trim.keep, Keep::Last { count } if Log(&replica.handle).length() < count.saturating_add(LAZY_STEP));
+    let is_due = !matches!(trim.keep, Keep::Last { count } if Log::of_stream(&replica.handle).length() < count.saturating_add(LAZY_STEP));
     if is_due && service.appenders.begin_trim(replica.topic.id, trim) {
         let (replica, node) = (replica.clone(), service.as_node());
         service.shutdown.spawn_background(async move {
@@ -132,7 +131,7 @@ pub(super) async fn trim_after_add(service: &Service, replica: &LocalReplica, tr
 
 /// Returns the number of entries that it has removed.
 pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
-    let (log, queue) = (Log(&replica.handle), LocalQueue::without_group(replica.handle.clone())?);
+    let (log, queue) = (Log::of_stream(&replica.handle), LocalQueue::without_group(replica.handle.clone())?);
     let all = log.offsets();
     let (end, excess) = match trim.keep {
         Keep::Last { count } => (all.end, log.length().saturating_sub(count)),

@@ -12,7 +12,7 @@ use super::log::PAGE_BYTES;
 use crate::produce::plain::bytes_at_most;
 use crate::queues::{Body, LocalQueue, Proto, Records, Taken, Taking};
 use crate::streams::StreamReply;
-use crate::streams::calls::{GroupState, Span, Take, id_of};
+use crate::streams::calls::{GroupState, Span, Take};
 use crate::{ApiError, Result};
 
 /// The length of a lease until it becomes an assignment.
@@ -63,10 +63,10 @@ impl Leader<'_> {
     }
 
     pub(super) async fn take(&self, mut take: Take) -> Result<StreamReply> {
-        let (mark, mut messages) = (self.queue.mark(), Vec::new());
+        let (mark, ids, mut messages) = (self.queue.mark(), self.log().1, Vec::new());
         // A group may have been placed ahead of entries that were added afterwards.
         let is_passed =
-            |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && id_of(record) <= mark.id;
+            |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && ids.of(record) <= mark.id;
         while take.max > 0 && take.bytes_max > 0 {
             let mut leased = self.lease(take).await?;
             let passed: Vec<_> =
@@ -80,7 +80,7 @@ impl Leader<'_> {
             }
             self.queue.settle(passed).await?.await?;
         }
-        let mut assigned: Vec<_> = messages.iter().map(|(lease, record)| (lease.token, id_of(record))).collect();
+        let mut assigned: Vec<_> = messages.iter().map(|(lease, record)| (lease.token, ids.of(record))).collect();
         let last = assigned.iter().map(|(_, id)| *id).max();
         let acks = if take.assigns {
             Vec::new()
@@ -242,7 +242,7 @@ impl Leader<'_> {
         let last = match seen.last {
             None if has_read => match self.log().before(View::Committed, seen.next, 1).await?.first() {
                 None if seen.next >= self.log().offsets().end => Some(self.log().last_id(false).await?),
-                record => record.map(id_of),
+                record => record.map(|record| self.log().1.of(record)),
             },
             last => last,
         };

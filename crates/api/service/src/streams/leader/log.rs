@@ -11,7 +11,8 @@ use highwater_types::{Offset, OffsetRange, RecordId};
 
 use crate::produce::plain::bytes_at_most;
 use crate::read::message_of;
-use crate::streams::calls::{Added, Refused, Span, id_of};
+use crate::streams::calls::{Added, Refused, Span};
+use crate::streams::other_topics::{Ids, id_at};
 use crate::{ApiError, Result};
 
 /// The size at which an answer ends.
@@ -26,9 +27,13 @@ pub(in crate::streams) const ADDED_NOTE: &[u8] = b"a";
 const LAST_NOTE: &[u8] = b"i";
 
 #[derive(Clone, Copy)]
-pub(in crate::streams) struct Log<'a>(pub(in crate::streams) &'a PartitionHandle);
+pub(in crate::streams) struct Log<'a>(pub(in crate::streams) &'a PartitionHandle, pub(super) Ids);
 
-impl Log<'_> {
+impl<'a> Log<'a> {
+    pub(in crate::streams) const fn of_stream(partition: &'a PartitionHandle) -> Self {
+        Self(partition, Ids::OfStream)
+    }
+
     /// Returns the offsets that readers see.
     pub(super) fn offsets(self) -> OffsetRange {
         OffsetRange::new(self.0.watermarks().log_start, self.0.last_stable())
@@ -49,10 +54,13 @@ impl Log<'_> {
             true => (View::Records, self.0.watermarks().committed),
             false => (View::Committed, self.0.last_stable()),
         };
+        if self.1 == Ids::OfOffsets {
+            return Ok(if end == Offset::ZERO { RecordId::MIN } else { id_at(end.saturating_sub(1)) });
+        }
         let (noted_end, noted_id) = self.noted().filter(|(at, _)| is_uncommitted || *at <= end).unwrap_or_default();
         let last = if noted_end == end { Vec::new() } else { self.before(view, end, 1).await? };
         // Afterwards, because that record may be erased in the meantime.
-        Ok(last.first().map_or(RecordId::MIN, id_of).max(noted_id).max(self.0.erased().last_id()))
+        Ok(last.first().map_or(RecordId::MIN, |record| self.1.of(record)).max(noted_id).max(self.0.erased().last_id()))
     }
 
     /// Records the last id, so that an addition need not read it from the bucket, and a restore without the records knows it.
@@ -79,7 +87,7 @@ impl Log<'_> {
         found
             .unwrap_or_default()
             .first()
-            .map_or(Added::Refused(Refused::Forgotten), |record| Added::Stored(id_of(record)))
+            .map_or(Added::Refused(Refused::Forgotten), |record| Added::Stored(self.1.of(record)))
     }
 
     /// Returns the first records of a span, and whether more may follow that did not fit.
@@ -96,7 +104,7 @@ impl Log<'_> {
             }
         };
         let (found, is_full) = (records.len(), records.iter().map(bytes_at_most).sum::<usize>() >= PAGE_BYTES);
-        records.truncate(records.partition_point(|record| (span.first..=span.last).contains(&id_of(record))));
+        records.truncate(records.partition_point(|record| (span.first..=span.last).contains(&self.1.of(record))));
         let has_more = is_full && records.len() == found;
         Ok((records, has_more))
     }
@@ -104,7 +112,8 @@ impl Log<'_> {
     /// Returns the first records in a range, until there are `max`, or a page is full, or one has reached the id `last`.
     async fn within(self, view: View, mut offsets: OffsetRange, max: usize, last: RecordId) -> Result<Vec<v1::Record>> {
         let (mut records, mut bytes) = (Vec::new(), 0);
-        while records.len() < max && bytes < PAGE_BYTES && records.last().is_none_or(|record| id_of(record) < last) {
+        while records.len() < max && bytes < PAGE_BYTES && records.last().is_none_or(|record| self.1.of(record) < last)
+        {
             offsets.start = self.0.erased().first_kept(offsets.start);
             if offsets.start >= offsets.end {
                 break;
@@ -199,8 +208,8 @@ impl Log<'_> {
                 high.saturating_sub(stride / 4).max(low.saturating_add(high.records_since(low) / 2))
             });
             match self.within(View::Committed, OffsetRange::new(at, high), 1, RecordId::MAX).await?.first() {
-                Some(record) if id_of(record) == id => return Ok((offset_of(record), true)),
-                Some(record) if id_of(record) < id => low = offset_of(record).saturating_add(1),
+                Some(record) if self.1.of(record) == id => return Ok((offset_of(record), true)),
+                Some(record) if self.1.of(record) < id => low = offset_of(record).saturating_add(1),
                 _ => high = at,
             }
         }

@@ -25,7 +25,8 @@ impl Service {
                 let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
                 let is_kept = replica.check_leader().is_ok() && expiry::delete(&self, &replica).await.is_ok();
                 if is_kept && (image.shared_bucket().is_some() || topic.settings.tiering().is_some()) {
-                    let _noted_or_repeated = timeout(NOTE_TIMEOUT, Log(&replica.handle).note_last_id()).await;
+                    let _noted_or_repeated =
+                        timeout(NOTE_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
                 }
             }
         }

@@ -1,4 +1,5 @@
 //! A model of a Kafka cluster with two brokers and one topic. It writes transactions, moves its leaders, and fails.
+//! For a standby, it also has a queue.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use highwater_types::batch::{
 };
 use highwater_types::{AccessRule, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
 
+use super::jobs::Jobs;
 use crate::host::START_MS;
 
 pub const TOPIC: &str = "orders";
@@ -35,6 +37,7 @@ pub struct Log {
     /// The offsets and keys of the committed records, in any order.
     pub committed: Vec<(Offset, u64)>,
     pub position: Offset,
+    pub jobs: Jobs,
 }
 
 #[derive(Debug)]
@@ -42,6 +45,8 @@ pub struct State {
     pub logs: [Log; 2],
     /// The share of calls that fail, or whose answers are late.
     pub fault_percent: u64,
+    /// The numbers of finished jobs before each step.
+    pub steps: Vec<[usize; 2]>,
     dice: Dice,
 }
 
@@ -106,7 +111,7 @@ impl Log {
 
 impl Source {
     pub fn new(dice: Dice) -> Self {
-        Self(Arc::new(Mutex::new(State { logs: Default::default(), fault_percent: 0, dice })))
+        Self(Arc::new(Mutex::new(State { logs: Default::default(), fault_percent: 0, steps: Vec::new(), dice })))
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -115,8 +120,12 @@ impl Source {
 
     /// Lets the programs of the source, or its controller, do one thing.
     pub fn step(&self) {
-        let State { logs, dice, .. } = &mut *self.state();
+        let State { logs, dice, steps, .. } = &mut *self.state();
+        steps.push(logs.each_ref().map(|log| log.jobs.finished.len()));
         let log = &mut logs[dice.index(2)];
+        if !log.committed.is_empty() && dice.percent(50) {
+            log.jobs.finish(dice.pick(&log.committed).0, dice.percent(20));
+        }
         match dice.below(40) {
             0 => log.epoch += 1,
             // A batch follows what compaction has removed.
@@ -150,9 +159,13 @@ impl Connection {
         })
     }
 
+    fn leads(&self, log: &Log) -> bool {
+        usize::try_from(log.epoch % 2) == Ok(self.1)
+    }
+
     fn led<'a>(&self, state: &'a State, place: &Place) -> SourceResult<&'a Log> {
         let log = &state.logs[place.partition as usize];
-        let leads = log.epoch == place.epoch && usize::try_from(log.epoch % 2) == Ok(self.1);
+        let leads = log.epoch == place.epoch && self.leads(log);
         leads.then_some(log).ok_or_else(|| Trouble::Moved.with("the broker does not lead the partition"))
     }
 }
@@ -209,7 +222,7 @@ impl Broker for Connection {
         self.answer(|_| Ok(Vec::new()))
     }
 
-    fn ask_as_standby(&mut self, _: Bytes) -> SourceCall<'_, Bytes> {
-        Box::pin(async { Err(Trouble::Invalid.with("the broker is no Highwater")) })
+    fn ask_as_standby(&mut self, request: Bytes) -> SourceCall<'_, Bytes> {
+        self.answer(|state| super::jobs::answer(&request, &state.logs, |log| self.leads(log)))
     }
 }
