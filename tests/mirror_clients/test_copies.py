@@ -1,12 +1,15 @@
 """What each protocol gets from the copy of a topic. The source is a node."""
 
+import shutil
 import subprocess
 import time
 
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
+from redis import ResponseError
 
-from jobs import Amqp, Sqs, Stream, send_for_a_reason
+from clients import connect, take
+from jobs import Amqp, Sqs, send_for_a_reason
 from mirror import Mirror
 from nodes import BINARY, SECONDS_MAX, until
 from topics import Topics, results
@@ -35,7 +38,7 @@ def test_a_copy_is_read_as_a_log_and_as_a_queue_and_refuses_writes(source, mirro
         mirror.copy.write(name, ["more"])
 
 
-@pytest.mark.parametrize(("kind", "ending"), [(Amqp, "amqp"), (Sqs, "sqs"), (Stream, "stream")])
+@pytest.mark.parametrize(("kind", "ending"), [(Amqp, "amqp"), (Sqs, "sqs")])
 def test_a_queue_adopts_a_copy(source, mirror, name, kind, ending):
     copy(source, mirror, f"{name}-{ending}")
     queue = kind(mirror.nodes, name)
@@ -45,6 +48,47 @@ def test_a_queue_adopts_a_copy(source, mirror, name, kind, ending):
     assert job == "job"
     with pytest.raises(Exception, match="read-only copy"):
         send_for_a_reason(queue)
+
+
+def test_a_worker_of_redis_waits_for_a_copy_and_leaves_no_stream_in_its_place(source, mirror, name):
+    redis, key = connect(mirror.nodes, 1), f"highwater:{name}:0"
+    with pytest.raises(ResponseError, match="there is no topic"):
+        redis.xgroup_create(key, "g", "0", mkstream=True)
+    copy(source, mirror, name)
+    redis.xgroup_create(key, "g", "0", mkstream=True)
+    assert take(redis, key) == [("1-0", {"value": "job"})]
+    with pytest.raises(ResponseError, match="read-only copy"):
+        redis.xadd(key, {"value": "more"})
+
+
+def test_a_full_disk_is_a_problem_of_the_mirror(source, start, name):
+    mirror = Mirror(start(1), name)
+    source.create(name)
+    # Each fetch has one batch, so the first after a failure only compares the end of the copy.
+    source.write(name, ["x" * 10_000])
+    mirror.create(source.address, "--rate 20KiB")
+    mirror.reach(1)
+    mirror.nodes.settings = {"data.free_bytes_min": "1000TiB"}
+    mirror.nodes.restart()
+    source.write(name, ["y" * 10_000])
+    mirror.problem("disk")
+
+
+def test_a_copy_that_was_restored_from_a_bucket_names_that_cause(source, start, name, tmp_path):
+    settings = {"bucket.url": str(tmp_path), "bucket.interval": "1s", "topic.default_remote_storage": True}
+    mirror = Mirror(start(1, settings), name)
+    copy(source, mirror, name)
+    until("it is uploaded", lambda: list(tmp_path.glob("topics/*/0/manifests/*")))
+    mirror.nodes.stop(1)
+    shutil.rmtree(mirror.nodes.folder / "node-1")
+    restore = [BINARY, "restore", "--from-bucket", "--config", mirror.nodes.folder / "node-1.toml", "--yes"]
+    subprocess.run(restore, check=True, capture_output=True)
+    source.write(name, ["later"])
+    mirror.nodes.start()
+    assert "copy it again" in mirror.problem("a restore or a recovery of this cluster")
+    until("the lag is known", lambda: mirror.topic()["lag_records"] == 1)
+    mirror.nodes.command(f"topic delete {name} --yes")
+    mirror.reach(2)
 
 
 def test_health_names_a_route_into_a_copy(source, mirror, name):

@@ -88,21 +88,35 @@ def test_the_partitions_of_another_topic_are_read_by_offsets(nodes, here, key):
         producer.produce(key, value, partition=2, timestamp=timestamp)
         producer.flush(SECONDS_MAX)
         (producer.abort_transaction if value == "aborted" else producer.commit_transaction)(SECONDS_MAX)
-    entries, partition = [("1-0", {"value": "a"}), ("1-4", {"value": "b"})], f"{key}#2"
+    entries, partition = [("1-0", {"value": "a"}), ("1-4", {"value": "b"})], f"highwater:{key}:2"
     until("all is committed", lambda: here.xrange(partition) == entries)
     assert (here.xrange(partition, "(1-0"), here.xrevrange(partition, "1-3")) == (entries[1:], entries[:1])
-    assert (here.xlen(partition), here.xlen(f"{key}#0")) == (2, 0)
+    assert (here.xlen(partition), here.exists(f"highwater:{key}:3")) == (2, 0)
     here.xgroup_create(partition, "g", "1-0")
     assert take(here, partition) == entries[1:]
     assert here.xack(partition, "g", "1-4") == 1
     nodes.command(f"queue delete {key} --group g --yes")
     assert here.xinfo_groups(partition) == []
-    for unknown in (key, f"{key}#3"):
-        with pytest.raises(ResponseError, match=f"'{key}#0' to '{key}#2'"):
-            here.xrange(unknown)
+    with pytest.raises(ResponseError, match=f"as 'highwater:{key}:0'"):
+        here.xrange(key)
     for change in ("XADD {} * a 1", "XDEL {} 1-0", "XTRIM {} MAXLEN 0", "EXPIRE {} 1", "XSETID {} 9-9", "DEL {}"):
         with pytest.raises(ResponseError, match="WRONGTYPE"):
             here.execute_command(*change.format(partition).split())
+
+
+def test_a_tombstone_has_no_value_and_headers_replace_no_field(nodes, here, key):
+    nodes.command(f"topic create {key}")
+    nodes.command(f"produce {key} --key anna --tombstone -H key=other")
+    assert here.xrange(f"highwater:{key}:0") == [("1-0", {"key": "anna", "header.key": "other"})]
+
+
+def test_a_refused_key_fails_a_command_before_the_others_are_read_or_deleted(nodes, here, key):
+    fill(here, key, 1)
+    nodes.command(f"topic create {key}-topic")
+    for command in (f"XREAD STREAMS {key} {key}-topic 0 0", f"DEL {key} {key}-topic"):
+        with pytest.raises(ResponseError, match="WRONGTYPE"):
+            here.execute_command(*command.split())
+    assert here.xlen(key) == 1
 
 
 def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, here, key):
@@ -118,7 +132,7 @@ def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, he
 
 
 def test_the_first_message_of_the_manual_arrives(nodes, here):
-    page = (Path(__file__).parents[2] / "docs/redis.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/protocols/redis.md").read_text()
     lines = re.findall(r"^\$ redis-cli (.*)", page, re.MULTILINE)
     answers = [here.execute_command(*shlex.split(line)) for line in lines]
     assert "ada" in str(answers[2])

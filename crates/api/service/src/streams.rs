@@ -37,7 +37,7 @@ pub(crate) use self::calls::{StreamCall, StreamReply};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
 pub(crate) use self::leader::{answer, keep_last_id};
-use self::other_topics::{Ids, partition_named};
+use self::other_topics::{Ids, no_stream, partition_named};
 use crate::queues::{Call, Declared, Worker};
 use crate::{ApiError, Result, Service};
 
@@ -72,6 +72,10 @@ fn topic_of(name: &str) -> String {
 pub(crate) fn check_topic_name(topic: &str, settings: &[(String, String)]) -> Result<()> {
     let named = settings.iter().find(|(setting, name)| *setting == Setting::StreamName.to_string() && !name.is_empty());
     match named.map(|(_, name)| (name, topic_of(name))) {
+        Some((name, _)) if partition_named(name).is_some() => Err(ApiError::new(
+            ErrorCode::InvalidConfig,
+            format!("'{name}' names a partition, and cannot name a stream"),
+        )),
         Some((name, wanted)) if wanted != topic => Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("the topic of the stream '{name}' has the name '{wanted}'; create that one instead of '{topic}'"),
@@ -94,9 +98,10 @@ impl Service {
         {
             return Err(ApiError::invalid(format!("a name must have 1 to {NAME_BYTES_MAX} bytes, and no spaces")));
         }
-        let (image, own) = (self.router.image(), TopicName::new(&topic_of(&name))?);
-        let other = partition_named(&image, &name).filter(|_| image.topic(&own).is_none());
-        let (topic, partition) = other.map_or((own, None), |(topic, number)| (topic, Some(number)));
+        let (topic, partition) = match partition_named(&name) {
+            Some((topic, number)) => (topic, Some(number)),
+            None => (TopicName::new(&topic_of(&name))?, None),
+        };
         Ok(Stream { service: self.clone(), name, topic, partition })
     }
 
@@ -110,6 +115,18 @@ impl Service {
 }
 
 impl Stream {
+    /// Fails as a read would for the permissions or the kind of the name, without asking its leader.
+    pub fn check_readable(&self) -> Result<()> {
+        self.service.check("read_stream", &self.access(Operation::Read))?;
+        self.find_entries().map(drop)
+    }
+
+    /// Does the same for a deletion.
+    pub fn check_deletable(&self) -> Result<()> {
+        self.service.check("delete_stream", &self.access(Operation::Delete))?;
+        self.find(Kind::Entries).map(drop)
+    }
+
     /// Returns the time of this node.
     pub fn now(&self) -> highwater_types::Timestamp {
         self.service.clock.now()
@@ -124,6 +141,7 @@ impl Stream {
         let image = self.service.router.image();
         let (name, found) = match kind {
             Kind::Entries => (None, image.topic(&self.topic)),
+            Kind::Values if self.partition.is_some() => return Ok(None),
             Kind::Values => {
                 let name = self.name_for(kind);
                 let found = image.topic(&TopicName::new(&topic_of(&name))?);
@@ -133,9 +151,7 @@ impl Stream {
         let name = name.as_deref().unwrap_or(&self.name);
         match found {
             Some(topic) if topic.settings.stream_name() != Some(name) && name_of(topic) != Some(name) => {
-                let advice = "use another name, or create the topic with the setting 'stream.name'";
-                let text = || format!("topic '{}' is not this stream, so it is not changed; {advice}", topic.name);
-                Err(ApiError::new(ErrorCode::TopicExists, topic.read_only_reason().unwrap_or_else(text)))
+                Err(no_stream(&topic.name, Some(topic)))
             }
             found => Ok(found.cloned()),
         }

@@ -6,7 +6,8 @@
 //! | text | a JSON object of strings | `json` |
 //! | others | a RESP array of names and values | `resp` |
 //!
-//! Any other record has the field `value`, the field `key` if it has a key, and a field for each header.
+//! Any other record has the field `value` unless it is a tombstone with a key, the field `key` if it has one, and a field for
+//! each header. A header with one of these two names gets the prefix `header.`.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -110,6 +111,15 @@ fn write_encoded(reply: &mut Reply, record: &v1::Record) -> Option<()> {
     Some(())
 }
 
+/// Most clients put the fields into a map, where a header would replace the value or the key.
+fn field_of(header: &str) -> &[u8] {
+    match header {
+        "value" => b"header.value",
+        "key" => b"header.key",
+        other => other.as_bytes(),
+    }
+}
+
 impl Reply {
     pub(crate) fn fields(&mut self, record: &v1::Record) -> &mut Self {
         if write_encoded(self, record).is_some() {
@@ -117,8 +127,8 @@ impl Reply {
         }
         let headers = record.headers.iter().filter(|header| ![ID_HEADER, REPLAYED].contains(&header.name.as_str()));
         let key = record.key.is_some().then_some((&b"key"[..], &record.key));
-        let fields =
-            [(VALUE, &record.value)].into_iter().chain(key).chain(headers.map(|it| (it.name.as_bytes(), &it.value)));
+        let value = (record.value.is_some() || key.is_none()).then_some((VALUE, &record.value));
+        let fields = value.into_iter().chain(key).chain(headers.map(|it| (field_of(&it.name), &it.value)));
         let reply = self.array(2 * fields.clone().count());
         fields.fold(reply, |reply, (name, value)| reply.bulk(name).bulk(value.as_deref().unwrap_or_default()))
     }

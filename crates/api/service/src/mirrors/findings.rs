@@ -32,8 +32,8 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",
         Trouble::Reverted => {
-            "if the source was restored, keep the newer state with `highwater mirror failover`, or delete the mirror with \
-             --delete-topics and create it again"
+            "check the address; if the source was restored, keep the copies with `highwater mirror failover`, or delete the \
+             mirror with --delete-topics and create it again"
         }
         Trouble::Local => "look for the cause among the other problems of this cluster",
     }
@@ -87,12 +87,11 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
             "delete the topic here to copy it again, or keep it as it is with `highwater mirror failover {named}`"
         );
         if copy.stage == Stage::Failed {
-            let skip = format!("; to skip those records, run `highwater mirror resume {name} {topic} --accept-loss`");
-            let skip = if copy.is_skippable { skip.as_str() } else { "" };
+            let skip = format!("skip those records with `highwater mirror resume {name} {topic} --accept-loss`");
             problems.push(problem(
                 mirror,
                 &format!("has stopped copying topic '{topic}': {}", copy.failure),
-                again + skip,
+                if copy.is_skippable { skip } else { again },
             ));
         } else if copy.may_lack_tombstones && !copy.stage.is_final() {
             let text = format!(
@@ -174,6 +173,10 @@ impl Service {
                 let text =
                     format!("mirror '{name}' {paused}is {}{records} behind its source", rounded_duration(lag_ms));
                 health.notices.push(v1::Notice { text, advice });
+            }
+            if mirror.topics.is_empty() && mirror.groups_age_ms.is_some() && !mirror.standby {
+                let advice = "check its patterns, and that its login may describe the topics at the source".to_owned();
+                health.notices.push(v1::Notice { text: format!("mirror '{name}' has no topics"), advice });
             }
             health.problems.extend(mirror.problems);
         }

@@ -91,7 +91,7 @@ impl Link {
                     self.learn(&address, &layout);
                     return Ok((layout, address));
                 }
-                Ok(_) => Trouble::Invalid
+                Ok(_) => Trouble::Reverted
                     .with(format!("{address} belongs to another cluster than when the mirror was created")),
                 Err(error) => error,
             };

@@ -75,7 +75,7 @@ pub enum Trouble {
     OutOfRange,
     /// The answer cannot be used.
     Invalid,
-    /// The source of a standby has an older state than it has shown before.
+    /// The source has an older state than it has shown before, or is another cluster.
     Reverted,
     /// Not the source has failed, but this cluster.
     Local,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use highwater_types::batch::{
-    Absent, BatchError, BatchHeader, Record, ValidBatch, is_abort_marker, records, verify_crc,
+    Absent, BatchError, BatchHeader, Record, RecordProblem, ValidBatch, is_abort_marker, records, verify_crc,
 };
 use highwater_types::{Offset, OffsetRange, Timestamp, limits};
 
@@ -221,6 +221,9 @@ fn unreadable(offset: Offset, error: &BatchError) -> String {
         }
         BatchError::TooLarge { bytes, .. } => {
             format!("the batch at offset {offset} has {bytes} bytes, and the limit is {}", limits::BATCH_BYTES_MAX)
+        }
+        BatchError::Record { problem: problem @ RecordProblem::TooLarge { .. }, .. } => {
+            format!("a record of the batch at offset {offset} is too large: {problem}")
         }
         _ => format!("the batch at offset {offset} cannot be stored here: {error}"),
     }

@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
 
 use super::calls::{Added, Additions, Entry, LastId, NewEntry, References, Refused, Removal, Span, Summary, Trim};
-use super::{Kind, Stream, StreamCall, StreamReply, partition_named};
+use super::{Kind, Stream, StreamCall, StreamReply};
 use crate::produce::plain::bytes_at_most;
 use crate::queues::Proto;
 use crate::traces::{Delivered, Publishing};
@@ -156,11 +155,8 @@ impl Stream {
     pub fn wait(&self, first: RecordId) -> BoxFuture<'_, Result<()>> {
         Box::pin(self.service.while_allowed(async move {
             if self.ask("read_stream", Read, Kind::Entries, StreamCall::Wait { first }).await?.is_none() {
-                let has_topic = |image: &MetadataImage| {
-                    image.topic(&self.topic).is_some() || partition_named(image, &self.name).is_some()
-                };
                 tokio::select! {
-                    () = self.service.router.until(has_topic) => {}
+                    () = self.service.router.until(|_| !matches!(self.find_entries(), Ok(None))) => {}
                     () = self.service.shutdown.requested() => return Err(ApiError::new(ErrorCode::ShuttingDown, "the node is stopping")),
                 }
             }

@@ -11,7 +11,7 @@ use highwater_types::Operation::{Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, Timestamp, TopicId, limits};
 
 use super::calls::{Condition, ValueCall, ValueKind};
-use super::{Kind, Stream, StreamCall, StreamReply, topic_of};
+use super::{Kind, Stream, StreamCall, StreamReply, no_stream, topic_of};
 use crate::topics::partitions_of;
 use crate::{ApiError, Result, Service};
 
@@ -68,6 +68,9 @@ impl Stream {
     async fn create(&self, kind: Kind) -> Result<()> {
         const ACTION: &str = "create_stream";
         let (service, name) = (&self.service, self.name_for(kind));
+        if self.partition.is_some() {
+            return Err(no_stream(&self.topic, service.router.image().topic(&self.topic).map(|topic| &**topic)));
+        }
         let grant = service.authorize(ACTION, &[self.access(Create)], &String::new)?;
         let request = v1::CreateTopicRequest { name: topic_of(&name), partitions: 1, ..Default::default() };
         let settings = [
@@ -94,7 +97,7 @@ impl Stream {
         grant.end(service.unless_isolated(ACTION, pin!(create)).await)
     }
 
-    /// Returns whether the name has a stream. Another topic counts if it can be read under the name.
+    /// Returns whether the name has a stream. A topic that is no stream does not count under its own name.
     pub fn exists(&self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             match self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Length {}).await {

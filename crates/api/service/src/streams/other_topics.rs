@@ -1,16 +1,19 @@
 //! The partitions of other topics, which clients of streams can read and cannot change.
 //!
-//! The name `TOPIC#N` stands for a partition, and `TOPIC` for the only one. A stream that has such a name comes first.
+//! The name `highwater:TOPIC:N` stands for a partition. No stream can have it, so a client that starts before the topic exists
+//! cannot create one in its place.
 
 use std::sync::Arc;
 
-use highwater_metadata::{MetadataImage, Topic};
+use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_types::record_id::ID_HEADER;
 use highwater_types::{ErrorCode, FeatureLevel, Offset, RecordId, Timestamp, TopicName, codes};
 
 use super::{Kind, Stream};
 use crate::{ApiError, Result};
+
+const PREFIX: &str = "highwater:";
 
 /// How the records of a topic get their ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,39 +47,32 @@ pub(super) const fn id_at(offset: Offset) -> RecordId {
     RecordId { ms: 1, sequence: offset.get() }
 }
 
-fn other_topic<'a>(image: &'a MetadataImage, name: &TopicName) -> Option<&'a Arc<Topic>> {
-    // An older leader would take the ids from the timestamps.
-    let is_known = image.feature_level() >= FeatureLevel::NINETEEN;
-    image.topic(name).filter(|topic| is_known && Ids::of_topic(topic) == Ids::OfOffsets && !topic.is_internal())
+/// Returns the topic and the partition that a name stands for, if it has that form.
+pub(super) fn partition_named(name: &str) -> Option<(TopicName, u32)> {
+    let (topic, digits) = name.strip_prefix(PREFIX)?.split_once(':')?;
+    let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
+    Some((TopicName::new(topic).ok()?, number))
 }
 
-/// Returns the topic and the partition that a name of the form `TOPIC#N` stands for, if there is such a topic.
-pub(super) fn partition_named(image: &MetadataImage, name: &str) -> Option<(TopicName, u32)> {
-    let (topic, digits) = name.rsplit_once('#')?;
-    let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
-    Some((other_topic(image, &TopicName::new(topic).ok()?)?.name.clone(), number))
+/// Returns the error for a topic that is not the stream which a client wants to change, or to read under its own name.
+pub(super) fn no_stream(name: &TopicName, topic: Option<&Topic>) -> ApiError {
+    let advice = format!("its partitions can only be read, as '{PREFIX}{name}:0' and so on");
+    let text = match topic {
+        Some(topic) if topic.as_copy().is_some() => format!("topic '{name}' is a read-only copy; {advice}"),
+        Some(_) => format!("topic '{name}' is not this stream; {advice}"),
+        None => format!("there is no topic '{name}' yet, and no stream can have the name of its partition"),
+    };
+    ApiError::new(ErrorCode::TopicExists, text)
 }
 
 impl Stream {
     /// Returns the topic and the partition from which the entries of the name are read.
     pub(super) fn find_entries(&self) -> Result<Option<(Arc<Topic>, u32)>> {
+        let Some(number) = self.partition else { return Ok(self.find(Kind::Entries)?.map(|topic| (topic, 0))) };
+        // An older leader would take the ids from the timestamps.
+        self.service.require(FeatureLevel::NINETEEN, "reading a topic as a stream")?;
         let image = self.service.router.image();
-        let Some(topic) = other_topic(&image, &self.topic) else {
-            let found = self.find(Kind::Entries)?;
-            // The permissions were checked for another topic.
-            if found.is_none() && partition_named(&image, &self.name).is_some() {
-                let text = format!("the topic of '{}' has just been created; try again", self.name);
-                return Err(ApiError::new(ErrorCode::Overloaded, text));
-            }
-            return Ok(found.map(|topic| (topic, 0)));
-        };
-        let (name, last) = (&topic.name, topic.partition_count().saturating_sub(1));
-        match self.partition.or((last == 0).then_some(0)).filter(|number| *number <= last) {
-            Some(number) => Ok(Some((Arc::clone(topic), number))),
-            None => Err(ApiError::new(
-                ErrorCode::TopicExists,
-                format!("topic '{name}' is no stream; read its partitions as '{name}#0' to '{name}#{last}'"),
-            )),
-        }
+        let topic = image.topic(&self.topic).filter(|topic| !topic.is_internal() && number < topic.partition_count());
+        Ok(topic.map(|topic| (Arc::clone(topic), number)))
     }
 }

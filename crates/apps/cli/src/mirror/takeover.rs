@@ -111,6 +111,10 @@ pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: 
         return Err(CliError::NotThere(format!("mirror '{name}' has no topic '{unknown}'")));
     }
     for topic in mirror.topics.iter().filter(|topic| named.is_empty() || named.contains(&topic.name)) {
+        if topic.state == "failed-over" && named.is_empty() {
+            remark(format_args!("topic '{}' has failed over, and is compared only if it is named", topic.name));
+            continue;
+        }
         if topic.state == "failed" {
             differences
                 .push(format!("topic '{}' is no longer copied; see 'highwater mirror status {name}'", topic.name));

@@ -16,6 +16,10 @@ async fn type_of(stream: &Stream) -> Result<Option<&'static str>> {
 }
 
 pub(super) async fn delete(mut call: Call<'_>) -> Result<()> {
+    // A refusal has to come before the first deletion.
+    for key in call.args.clone().filter(|_| call.args.len() > 1) {
+        call.stream(key)?.check_deletable()?;
+    }
     let mut count = 0_u64;
     while let Some(key) = call.args.next() {
         count += u64::from(call.stream(key)?.delete().await?);

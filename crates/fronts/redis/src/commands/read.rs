@@ -271,7 +271,12 @@ pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
         sources.push((*key, request.source(&call, key, id).await?));
     }
     if sources.len() > 1 {
-        // A missing group fails the command before any entry is taken.
+        // A refusal or a missing group fails the command before any entry is taken. Otherwise a busy stream would hide it.
+        for (_, source) in &sources {
+            if let Source::Stream(stream, _) | Source::Last(stream, _) = source {
+                stream.check_readable()?;
+            }
+        }
         let groups = sources.iter().filter_map(|(_, it)| {
             if let Source::New(group) | Source::Pending(group, _) = it { Some(group) } else { None }
         });

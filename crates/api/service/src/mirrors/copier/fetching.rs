@@ -144,16 +144,19 @@ impl Copier {
             _ if !part.stage.copies() => part.step = Step::Unprepared,
             Ok(brought) => self.start_store(address.to_owned(), key, at, brought),
             Err(Setback::Passing(error)) => self.set_back(key, error),
-            Err(Setback::Final(Stop { reason, is_skippable })) => {
-                part.step = Step::Busy;
-                let reason = format!("in partition {}, {reason}", key.0.partition);
-                let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone(), is_skippable };
-                let (service, name) = (self.service.clone(), self.mirror.name.clone());
-                // If this is lost, the next attempt finds the same reason.
-                let reported = async move { service.change_mirror(&name, command).await };
-                self.start(reported, move |copier, _| copier.set_back(key, Trouble::Invalid.with(reason)));
-            }
+            Err(Setback::Final(stop)) => self.stop(key, stop),
         }
+    }
+
+    /// Has the topic of a partition marked as failed.
+    pub(super) fn stop(&mut self, key: Key, Stop { reason, is_skippable }: Stop) {
+        self.part(key).into_iter().for_each(|part| part.step = Step::Busy);
+        let reason = format!("in partition {}, {reason}", key.0.partition);
+        let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone(), is_skippable };
+        let (service, name) = (self.service.clone(), self.mirror.name.clone());
+        // If this is lost, the next attempt finds the same reason.
+        let reported = async move { service.change_mirror(&name, command).await };
+        self.start(reported, move |copier, _| copier.set_back(key, Trouble::Invalid.with(reason)));
     }
 
     fn start_store(&mut self, address: String, key: Key, fetched_at: Timestamp, brought: Brought) {

@@ -107,7 +107,10 @@ impl Progress {
 
     /// Notes that the copy has reached an offset, and that the source had an end at some time.
     pub(super) fn advance(&mut self, copied: Offset, source_end: Offset, at: Timestamp) {
-        (self.copied, self.source_end, self.trouble) = (Some(copied), Some(source_end), None);
+        // A batch that could not be stored fails again, although the fetch before it succeeds.
+        let is_stuck = self.copied == Some(copied) && copied < source_end;
+        self.trouble.take_if(|(_, error)| !is_stuck || error.kind != Trouble::Local);
+        (self.copied, self.source_end) = (Some(copied), Some(source_end));
         let reached = self.aim.take_if(|(aim, _)| copied >= *aim).map(|(_, since)| since);
         self.records_at = self.records_at.max(if copied >= source_end { Some(at) } else { reached });
         self.aim = self.aim.or((copied < source_end).then_some((source_end, at)));
@@ -170,9 +173,18 @@ impl Copier {
     /// Reads the end of a partition's log, where its copy continues.
     pub(super) fn prepare(&mut self, id: TopicPartition) {
         let Some(part) = self.parts.get_mut(&id) else { return };
-        part.step = Step::Busy;
         let (key, handle, term, created_at) =
             ((id, part.number), part.handle.clone(), part.term, part.topic.created_at);
+        if let Some(gap) = last_gap(&handle, handle.watermarks().committed) {
+            let copies = part.stage.copies();
+            self.note(id, |progress| progress.copied = Some(gap.start));
+            if copies {
+                let cause = "a restore or a recovery of this cluster has skipped the offsets of the copy";
+                self.stop(key, format!("{cause} from {} on", gap.start).into());
+            }
+            return;
+        }
+        part.step = Step::Busy;
         let (is_standby, is_compacted) = (self.mirror.is_standby, part.topic.settings.is_compacted());
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
@@ -219,6 +231,11 @@ impl Copier {
     }
 }
 
+/// Returns the gap with which a log ends, if it does. A mirror itself writes one only when it opens the topic.
+fn last_gap(handle: &PartitionHandle, end: Offset) -> Option<OffsetRange> {
+    handle.gaps().last().copied().filter(|gap| gap.end == end)
+}
+
 /// Returns the end of the log, unless an earlier append is still undecided.
 fn settled_end(handle: &PartitionHandle) -> SourceResult<Offset> {
     let marks = handle.watermarks();
@@ -239,7 +256,7 @@ async fn close(service: Service, handle: PartitionHandle, term: Term) -> SourceR
     {
         next = store(&service, &handle, term, next, vec![gap]).await?;
     }
-    let copied = handle.gaps().last().filter(|gap| gap.end == next).map_or(next, |gap| gap.start);
+    let copied = last_gap(&handle, next).map_or(next, |gap| gap.start);
     if source_end.is_some() {
         handle.release_queues(term, OffsetRange::new(copied, next)).await.map_err(ApiError::from)?;
     }
