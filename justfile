@@ -102,7 +102,7 @@ dev:
 image TAG="highwater":
     deploy/image {{ TAG }}
 
-# build the packages of a release in target/packages; docs/install.md lists the tools that this needs
+# build the packages of a release in target/packages; docs/start/install.md lists the tools that this needs
 release *TRIPLES="x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu":
     rm -rf target/packages
     deploy/release/make-release target/packages {{ TRIPLES }}
@@ -123,31 +123,31 @@ kubernetes-test:
 performance *OPTIONS:
     bench/performance {{ OPTIONS }}
 
-# measure beside RabbitMQ with its PerfTest for 25 minutes, and write docs/rabbitmq-performance.md
+# measure beside RabbitMQ with its PerfTest for 25 minutes, and write docs/performance.md
 perftest *OPTIONS:
     bench/perftest {{ OPTIONS }}
 
-# measure share groups and rebalances beside Kafka for 10 minutes, and write docs/kafka-groups-performance.md
+# measure share groups and rebalances beside Kafka for 10 minutes, and write docs/performance.md
 bench-groups *OPTIONS:
     bench/groups {{ OPTIONS }}
 
-# measure SQS beside ElasticMQ and the HTTP API for 3 minutes, and write docs/sqs-performance.md
+# measure SQS beside ElasticMQ and the HTTP API for 3 minutes, and write docs/performance.md
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
-# measure streams beside Redis for 7 minutes, with 11 GB on the disk, and write the table of docs/redis.md
+# measure streams beside Redis for 7 minutes, with 11 GB on the disk, and write the table of docs/performance.md
 bench-redis *OPTIONS:
     bench/redis {{ OPTIONS }}
 
-# measure a mirror of Kafka beside MirrorMaker 2 for 15 minutes, and write the table of docs/moving-in.md
+# measure a mirror of Kafka beside MirrorMaker 2 for 15 minutes, and write the table of docs/performance.md
 bench-mirror *OPTIONS:
     bench/mirror {{ OPTIONS }}
 
-# measure busy neighbours, compression and a network volume beside Kafka for four hours, and write docs/mixed-performance.md
+# measure busy neighbours, compression and a network volume beside Kafka for four hours, and write docs/performance.md
 bench-mixed *OPTIONS:
     bench/mixed {{ OPTIONS }}
 
-# measure tiered storage with MinIO for 5 minutes, and write docs/tiered-performance.md
+# measure tiered storage with MinIO for 5 minutes, and write docs/performance.md
 bench-tiered *OPTIONS:
     bench/tiered {{ OPTIONS }}
 

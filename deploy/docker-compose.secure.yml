@@ -1,7 +1,7 @@
 # Adds TLS and logins to docker-compose.yml. README.md has the commands.
 #
 # All keys are in one volume here, because all nodes are on one machine. Elsewhere, give each node only its own files:
-# docs/security.md.
+# docs/operate/security.md.
 
 x-node: &node
   depends_on:

@@ -46,7 +46,7 @@ x-environment: &environment
   # AMQP and Redis: one port for both, because their clients are never sent to another node.
   HIGHWATER_AMQP__LISTEN: "0.0.0.0:5672"
   HIGHWATER_REDIS__LISTEN: "0.0.0.0:6379"
-  # Tiered storage is on if your shell or the file .env sets these: see docs/tiered-storage.md.
+  # Tiered storage is on if your shell or the file .env sets these: see docs/operate/tiered-storage.md.
   HIGHWATER_BUCKET__URL:
   HIGHWATER_BUCKET__ENDPOINT:
   HIGHWATER_BUCKET__REGION:

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Sequence
 from .results import Results, Series
 
 NOT_MEASURED = "-"
+# A figure whose rounds differ by more than this tells nothing.
+SPREAD_MAX = 2.0
 
 
 def number(value: float) -> str:
@@ -23,6 +25,8 @@ def cell(series: Series, figure: str, *, with_spread: bool = True) -> str:
     median = series.median(figure)
     if median is None:
         return "failed" if series.failures else NOT_MEASURED
+    if not _is_steady(series, figure):
+        return "failed: too unsteady"
     text = number(median)
     if with_spread and len(series.rounds) > 1:
         text += f" ±{series.spread(figure):.0%}"
@@ -32,7 +36,13 @@ def cell(series: Series, figure: str, *, with_spread: bool = True) -> str:
 def ratio(ours: Series, theirs: Series, figure: str) -> str:
     """Format the ratio of two medians."""
     dividend, divisor = ours.median(figure), theirs.median(figure)
-    return f"{dividend / divisor:.2f}" if dividend is not None and divisor else NOT_MEASURED
+    if dividend is None or not divisor or not (_is_steady(ours, figure) and _is_steady(theirs, figure)):
+        return NOT_MEASURED
+    return f"{dividend / divisor:.2f}"
+
+
+def _is_steady(series: Series, figure: str) -> bool:
+    return series.spread(figure) <= SPREAD_MAX
 
 
 def rounds(measured: Iterable[Series]) -> str:
@@ -48,6 +58,13 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     lines = ["| " + " | ".join(row) + " |" for row in (header, *rows)]
     lines.insert(1, "|---|" + "--:|" * (len(header) - 1))
     return "\n".join(lines)
+
+
+def excerpt(whole: str, *labels: str) -> str:
+    """Return the first table of a text with only the rows that have these labels."""
+    header, rule, *rows = whole.partition("\n\n")[0].splitlines()
+    by_label = {row.removeprefix("| ").partition(" | ")[0]: row for row in rows}
+    return "\n".join([header, rule, *(by_label[label] for label in labels)])
 
 
 def comparison(results: Results, title: str, systems: Sequence[str], rows: Iterable[tuple[str, str, str]]) -> str:

@@ -1,4 +1,4 @@
-"""Measure share groups and the new consumer groups beside Kafka, and write docs/kafka-groups-performance.md."""
+"""Measure share groups and the new consumer groups beside Kafka, and write docs/performance.md."""
 
 import argparse
 import contextlib
@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, log, run
+from .commands import log, run
 from .driver import Driver
 from .performance import build_release
 from .plan import HIGHWATER, KAFKA
@@ -16,7 +16,6 @@ from .results import Results
 from .rounds import interleave
 from .server import Server
 
-PAGE = REPOSITORY / "docs" / "kafka-groups-performance.md"
 JOIN = "a member joins"
 JOIN_FIGURES = {
     "join_ms": "ms until it has its partition",
@@ -59,15 +58,13 @@ def table(results: Results, title: str, rows: list[tuple[str, str, str]]) -> str
     return cells.comparison(results, f"{title}, {rounds}", [HIGHWATER, KAFKA], rows)
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated parts of the page."""
+def report(results: Results) -> pages.Report:
+    """Format the results."""
     titles = {"rate": "records/s", "server_s": "server, CPU seconds"}
     share = [table(results, title, [(load, load, name) for load in SHARE_LOADS]) for name, title in titles.items()]
-    return {
-        "setup": "\n".join(f"- **{name}:** {text}." for name, text in results.about.items()),
-        "share": "\n\n".join(share),
-        "join": table(results, JOIN, [(label, JOIN, name) for name, label in JOIN_FIGURES.items()]),
-    }
+    join = table(results, JOIN, [(label, JOIN, name) for name, label in JOIN_FIGURES.items()])
+    shown = cells.excerpt(share[0], "1 KiB, 1 consumer", "1 KiB, 4 consumers")
+    return pages.Report([pages.with_setup(results, *share, join)], {"share": pages.with_setup(results, shown)})
 
 
 def start(stack: contextlib.ExitStack, data: Path, binary: Path, jars: Path) -> dict[str, Server]:
@@ -86,7 +83,6 @@ def measure(arguments: argparse.Namespace) -> Results:
     results.about = {
         "Machine": machine.describe(data),
         "Versions": f"Highwater {run([binary, '--version'], 10).split()[1]}, Kafka {kafka.version}",
-        "Partitions of a share group": str(arguments.partitions),
     }
     deadline = time.monotonic() + 60 * arguments.minutes
     for part in parts(arguments):
@@ -113,15 +109,12 @@ def main() -> int:
     parser = options.new_parser("groups", __doc__, rounds=5)
     add = parser.add_argument
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
-    add("--only", choices=["join", "share"], help="measure one part, and write only its tables")
+    add("--only", choices=["join", "share"], help="measure only this part")
     add("--partitions", type=options.positive, default=1, help="partitions of a share group (default: %(default)s)")
     add("--minutes", type=options.positive, default=10, help="time limit for all rounds (default: %(default)s)")
     arguments = parser.parse_args()
-    results = measure(arguments)
-    results.save(arguments.cache / "groups.json")
-    made = {name: block for name, block in blocks(results).items() if name == "setup" or arguments.only in {None, name}}
-    pages.report(PAGE, made, is_smoke=arguments.smoke)
-    return int(results.has_failures())
+    is_trial = arguments.smoke or arguments.only == "join" or arguments.partitions > 1
+    return pages.conclude(measure(arguments), arguments.cache / "groups.json", report, is_smoke=is_trial)
 
 
 if __name__ == "__main__":

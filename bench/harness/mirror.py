@@ -1,4 +1,4 @@
-"""Measure a mirror of Kafka beside MirrorMaker 2, and write the table of docs/moving-in.md."""
+"""Measure a mirror of Kafka beside MirrorMaker 2, and write the table of docs/performance.md."""
 
 import argparse
 import contextlib
@@ -12,14 +12,13 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, RunError
+from .commands import RunError
 from .loads import Generator, highwater_command, wait_until_ready
 from .performance import build_release
 from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
 
-PAGE = REPOSITORY / "docs" / "moving-in.md"
 MIRROR, MIRROR_MAKER = SYSTEMS = "mirror", "MirrorMaker 2"
 LARGE, SMALL, SHORT, LAG, LIMITED = "large", "small", "short", "lag", "limited"
 PARTITIONS = 10
@@ -47,8 +46,8 @@ MIRROR_MAKER_SETTINGS = {
 }
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated part of the page."""
+def report(results: Results) -> pages.Report:
+    """Format the results."""
     rows = [
         (f"{size}: {label}", load, figure)
         for load, size in ((LARGE, "1 KiB"), (SMALL, "100 bytes"))
@@ -66,7 +65,7 @@ def blocks(results: Results) -> dict[str, str]:
         f"0.2 GB, and {figure(LARGE, 'peak_mib')} MiB for 2 GB. Measured with {results.about['versions']}, on "
         f"{results.about['machine']}."
     )
-    return {"mirror": f"{table}\n\n{notes}"}
+    return pages.Report([table, notes], {"mirror": f"{table}\n\n{notes}"})
 
 
 @dataclass(frozen=True)
@@ -186,7 +185,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    return pages.conclude(results, arguments.cache / "mirror.json", PAGE, blocks, is_smoke=arguments.smoke)
+    return pages.conclude(results, arguments.cache / "mirror.json", report, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Measure busy neighbours, compression and a network volume beside Kafka, and write docs/mixed-performance.md."""
+"""Measure busy neighbours, compression and a network volume beside Kafka, and write docs/performance.md."""
 
 import argparse
 import contextlib
@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, plan, syncs, systems, volume
-from .commands import REPOSITORY, RunError, log, run
+from .commands import RunError, log, run
 from .loads import Generator
 from .performance import build_release
 from .plan import HIGHWATER, KAFKA
@@ -18,8 +18,22 @@ from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
 
-PAGE = REPOSITORY / "docs" / "mixed-performance.md"
 BASELINE = "baseline"
+# The rows that the page has of each table.
+SHOWN = {
+    "local": [
+        "200 records/s beside 100 MB/s: p50, ms",
+        "200 records/s beside 100 MB/s: p99, ms",
+        "lz4, 16 partitions: records/s",
+        "full speed, 100 partitions: records/s",
+    ],
+    "volume": [
+        "200 records/s alone: p99, ms",
+        "200 records/s beside 60 MB/s: p99, ms",
+        "40 MB/s, 100 partitions: p99, ms",
+        "full speed, 100 partitions: records/s",
+    ],
+}
 DISKS = "disks"
 JVM_WARM_UP_SECONDS = 15
 NEIGHBOUR_LEAD_SECONDS = 1
@@ -155,7 +169,7 @@ class Run:
         rows = [(f"{label}: {FIGURES[name]}", label, name) for label, load in loads.items() for name in load.figures]
         columns = [HIGHWATER, KAFKA, *(name for name in self.binaries if name != HIGHWATER)]
         table = cells.comparison(results, f"{rounds} of {self.generator.seconds:g} s", columns, rows)
-        return f"{versions}; {results.about['Machine']}.\n\n{table}"
+        return f"{table}\n\n{versions}; {results.about['Machine']}."
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -170,6 +184,12 @@ def parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def shown(name: str, block: str) -> dict[str, str]:
+    """Return what the page has of a table."""
+    setup = block.rpartition("\n\n")[2]
+    return {name: f"{cells.excerpt(block, *SHOWN[name])}\n\n{setup}"} if name in SHOWN else {}
+
+
 def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
     """Measure and write these tables. Return whether a run failed."""
     kafka = install.java_program("kafka", arguments.cache)
@@ -182,18 +202,19 @@ def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
         with table.mount(options.data_directory(arguments.cache)) as directory:
             results = planned.measure(directory, table)
         results.save(arguments.cache / f"mixed-{name}.json")
-        pages.report(PAGE, {name: planned.block(results, table.loads)}, is_smoke=bool(is_trial))
+        block = planned.block(results, table.loads)
+        pages.publish(pages.Report([block], {} if is_trial else shown(name, block)), is_smoke=bool(is_trial))
         has_failures |= results.has_failures()
     return has_failures
 
 
 def measure_disks(arguments: argparse.Namespace) -> bool:
-    """Measure and write the table without servers. Return whether a run failed."""
+    """Measure and print the table without servers. Return whether a run failed."""
     data = options.data_directory(arguments.cache)
     with volume.network(data, "ext4") as network:
         places = {"local, 16 files": (data, 16), "local, 100 files": (data, 100), "volume, 100 files": (network, 100)}
         results = syncs.measure(arguments.cache, places, arguments.rounds, arguments.seconds)
-    pages.report(PAGE, {DISKS: syncs.block(results, list(places), arguments.seconds)}, is_smoke=arguments.smoke)
+    print(syncs.block(results, list(places), arguments.seconds))
     return results.has_failures()
 
 
@@ -209,7 +230,7 @@ def main() -> int:
         if name in names and (loads := {it: load for it, load in table.loads.items() if arguments.only.search(it)})
     }
     if arguments.only.pattern and not tables:
-        raise RunError(f"no load matches --only {arguments.only.pattern}; the rows of {PAGE.name} have their names")
+        raise RunError(f"no load matches --only {arguments.only.pattern}; the printed tables have their names")
     has_failures = bool(tables) and compare(arguments, tables)
     if DISKS in names and not arguments.only.pattern:
         has_failures |= measure_disks(arguments)

@@ -1,10 +1,11 @@
 """Writes the results of a run into the pages of a repository."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 
 from . import markers, tables
-from .commands import log
+from .commands import REPOSITORY, log
 from .results import Results
 
 PAGE = Path("docs/performance.md")
@@ -21,19 +22,30 @@ def write_pages(repository: Path, results: Results) -> None:
         log(f"SKIPPED: {README} has no markers for the headline figures")
 
 
-def report(page: Path, blocks: dict[str, str], *, is_smoke: bool) -> None:
-    """Print the blocks of a page, and write them into it unless the run was only a check."""
-    print("\n\n".join(blocks.values()))
-    if not is_smoke:
-        _write(page, blocks)
+@dataclass(frozen=True)
+class Report:
+    """All that a benchmark prints, and the blocks of the page, which has room for less."""
+
+    printed: Iterable[str]
+    blocks: dict[str, str]
 
 
-def conclude(
-    results: Results, file: Path, page: Path, blocks: Callable[[Results], dict[str, str]], *, is_smoke: bool
-) -> int:
-    """Save the results before they are formatted, report them, and return 1 if a run failed."""
+def with_setup(results: Results, *shown: str) -> str:
+    """Return a block with these tables, and the machine and the versions that they are from."""
+    return "\n\n".join([*shown, f"{results.about['Machine']}. {results.about['Versions']}."])
+
+
+def publish(report: Report, *, is_smoke: bool) -> None:
+    """Print a report, and write its blocks into the page unless the run was only a check."""
+    print("\n\n".join(report.printed))
+    if report.blocks and not is_smoke:
+        _write(REPOSITORY / PAGE, report.blocks)
+
+
+def conclude(results: Results, file: Path, report: Callable[[Results], Report], *, is_smoke: bool) -> int:
+    """Save the results before they are formatted, publish them, and return 1 if a run failed."""
     results.save(file)
-    report(page, blocks(results), is_smoke=is_smoke)
+    publish(report(results), is_smoke=is_smoke)
     return int(results.has_failures())
 
 

@@ -1,4 +1,4 @@
-"""Measure Highwater beside RabbitMQ with RabbitMQ's PerfTest, and write the tables of docs/rabbitmq-performance.md."""
+"""Measure Highwater beside RabbitMQ with RabbitMQ's PerfTest, and write the tables of docs/performance.md."""
 
 import argparse
 import contextlib
@@ -10,15 +10,14 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from . import cells, install, machine, markers, options, systems
-from .commands import REPOSITORY, RunError, run
+from . import cells, install, machine, options, pages, systems
+from .commands import RunError, run
 from .performance import build_release
 from .plan import HIGHWATER
 from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
 
-PAGE = REPOSITORY / "docs" / "rabbitmq-performance.md"
 QUORUM = "RabbitMQ, quorum"
 CLASSIC = "RabbitMQ, classic"
 STEADY = "1,000 messages/s"
@@ -78,8 +77,8 @@ def table(results: Results, title: str, rows: list[tuple[str, str, str]]) -> str
     return cells.comparison(results, title, [HIGHWATER, QUORUM, CLASSIC], rows)
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated parts of the page."""
+def report(results: Results) -> pages.Report:
+    """Format the results."""
     unpaced = [load for load in LOADS if load != STEADY]
     titles = {
         "confirmed": "confirmed messages/s",
@@ -88,12 +87,10 @@ def blocks(results: Results) -> dict[str, str]:
         "client_us": "PerfTest, µs for each published message",
     }
     made = {name: table(results, title, [(load, load, name) for load in unpaced]) for name, title in titles.items()}
-    return {
-        "setup": "\n".join(f"- **{name}:** {text}." for name, text in results.about.items()),
-        "throughput": f"{made['confirmed']}\n\n{made['received']}",
-        "latency": table(results, f"µs at {STEADY}", [("p50", STEADY, "p50_us"), ("p99", STEADY, "p99_us")]),
-        "cpu": f"{made['server_us']}\n\n{made['client_us']}",
-    }
+    latency = table(results, f"µs at {STEADY}", [("p50", STEADY, "p50_us"), ("p99", STEADY, "p99_us")])
+    shown = cells.excerpt(made["confirmed"], "1 confirm in flight", "1,000 in flight")
+    printed = [pages.with_setup(results, *made.values(), latency), results.about["Runs"]]
+    return pages.Report(printed, {"rabbitmq": pages.with_setup(results, shown, latency)})
 
 
 def measure(arguments: argparse.Namespace) -> Results:
@@ -128,12 +125,7 @@ def main() -> int:
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
     add("--seconds", type=options.positive, default=15, help="length of each run (default: %(default)s)")
     arguments = parser.parse_args()
-    results = measure(arguments)
-    results.save(arguments.cache / "perftest.json")
-    print("\n\n".join(blocks(results).values()))
-    if not arguments.smoke:
-        PAGE.write_text(markers.replace_blocks(PAGE.read_text(encoding="utf-8"), blocks(results)), encoding="utf-8")
-    return int(results.has_failures())
+    return pages.conclude(measure(arguments), arguments.cache / "perftest.json", report, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

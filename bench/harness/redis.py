@@ -1,4 +1,4 @@
-"""Measure streams beside Redis, and write the tables of docs/redis.md."""
+"""Measure streams beside Redis, and write the tables of docs/performance.md."""
 
 import argparse
 import contextlib
@@ -7,14 +7,12 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY
 from .loads import Generator, wait_until_ready
 from .performance import build_release
 from .results import Figures, Results
 from .rounds import interleave
 from .server import HOST, Server, free_addresses, port_of
 
-PAGE = REPOSITORY / "docs" / "redis.md"
 HIGHWATER, SYNCED, DEFAULT = SYSTEMS = "Highwater", "Redis, `appendfsync always`", "Redis, default"
 PHASES = {
     "add": "`XADD`",
@@ -26,8 +24,8 @@ RATES, MEMORY = "rates", "memory"
 ENTRY_BYTES = 1_000
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated parts of the page."""
+def report(results: Results) -> pages.Report:
+    """Format the results."""
     measured, memory = [results.series(RATES, system) for system in SYSTEMS], results.series(MEMORY, HIGHWATER)
     rows = []
     for phase, label in PHASES.items():
@@ -37,7 +35,8 @@ def blocks(results: Results) -> dict[str, str]:
     heads = [f"entries/s, {cells.rounds(measured)}", *SYSTEMS, "ratio to `always`", "ratio to default"]
     sizes = f"{cells.cell(memory, 'small_mib')} MiB at 1 GB, and {cells.cell(memory, 'large_mib')} MiB at 10 GB"
     notes = f"Measured on {results.about['machine']}. With one stream that a group has read, the node holds {sizes}."
-    return {"streams": f"{cells.table(heads, rows)}\n\n{notes}"}
+    block = f"{cells.table(heads, rows)}\n\n{notes}"
+    return pages.Report([block], {"streams": block})
 
 
 @contextlib.contextmanager
@@ -98,7 +97,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    return pages.conclude(results, arguments.cache / "redis.json", PAGE, blocks, is_smoke=arguments.smoke)
+    return pages.conclude(results, arguments.cache / "redis.json", report, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

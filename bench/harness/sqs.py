@@ -1,4 +1,4 @@
-"""Measure SQS beside ElasticMQ and beside Highwater's own HTTP API, and write docs/sqs-performance.md."""
+"""Measure SQS beside ElasticMQ and beside Highwater's own HTTP API, and write docs/performance.md."""
 
 import argparse
 import contextlib
@@ -7,14 +7,13 @@ from functools import partial
 from pathlib import Path
 
 from . import cells, install, machine, options, pages, systems
-from .commands import REPOSITORY, log, run
+from .commands import log, run
 from .loads import Generator, highwater_command
 from .performance import build_release
 from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
 
-PAGE = REPOSITORY / "docs" / "sqs-performance.md"
 SQS, ELASTICMQ, HTTP = SYSTEMS = "Highwater, SQS", "ElasticMQ", "Highwater, HTTP API"
 SIZES = {"100 bytes": 100, "1 KiB": 1024}
 PHASES = {"cycle": "send, receive and delete", "send": "send", "work": "receive and delete"}
@@ -45,15 +44,14 @@ def table(results: Results, figure: str) -> str:
     return cells.table([f"{TITLES[figure]}, {rounds}", *SYSTEMS, "ratio to ElasticMQ", "ratio to HTTP"], rows)
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated parts of the page."""
+def report(results: Results) -> pages.Report:
+    """Format the results."""
     polls = results.series(POLLS, SQS)
     rows = [[label, cells.cell(polls, name)] for name, label in POLL_FIGURES.items()]
-    return {
-        "setup": "\n".join(f"- **{name}:** {text}." for name, text in results.about.items()),
-        "batches": "\n\n".join(table(results, figure) for figure in TITLES),
-        "polls": cells.table([f"{POLLS}, {cells.rounds([polls])}", "Highwater"], rows),
-    }
+    tables = [table(results, figure) for figure in TITLES]
+    tables.append(cells.table([f"{POLLS}, {cells.rounds([polls])}", "Highwater"], rows))
+    shown = cells.excerpt(tables[0], *(f"{size}: send, receive and delete" for size in SIZES))
+    return pages.Report([pages.with_setup(results, *tables)], {"sqs": pages.with_setup(results, shown)})
 
 
 @contextlib.contextmanager
@@ -111,7 +109,7 @@ def main() -> int:
     add("--seconds", type=options.positive, default=1, help="time of each phase of a run (default: %(default)s)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    return pages.conclude(results, arguments.cache / "sqs.json", PAGE, blocks, is_smoke=arguments.smoke)
+    return pages.conclude(results, arguments.cache / "sqs.json", report, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

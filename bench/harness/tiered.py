@@ -1,4 +1,4 @@
-"""Measure tiered storage with MinIO beside the node, and write docs/tiered-performance.md."""
+"""Measure tiered storage with MinIO beside the node, and write docs/performance.md."""
 
 import argparse
 import time
@@ -9,12 +9,11 @@ from functools import partial
 
 from . import cells, install, machine, options, pages
 from .bucket import Pair, pair, use_dummy_key, wait_until
-from .commands import REPOSITORY, run
+from .commands import run
 from .performance import build_release
 from .results import Figures, Results
 from .rounds import Cases, interleave
 
-PAGE = REPOSITORY / "docs" / "tiered-performance.md"
 GIB = 2**20
 """In records, which have 1 KiB."""
 OBJECT = GIB // 16
@@ -43,9 +42,9 @@ TABLES = {
 NewPair = Callable[..., AbstractContextManager[Pair]]
 
 
-def blocks(results: Results) -> dict[str, str]:
-    """Return the generated parts of the page."""
-    made = {"setup": "\n".join(f"- **{name}:** {text}." for name, text in results.about.items())}
+def report(results: Results) -> pages.Report:
+    """Format the results."""
+    made = {}
     for name, (load, systems, figures) in TABLES.items():
         title = f"{load}, {cells.rounds([results.series(load, systems[0])])}"
         made[name] = cells.comparison(results, title, systems, [(label, load, it) for it, label in figures.items()])
@@ -55,7 +54,8 @@ def blocks(results: Results) -> dict[str, str]:
     made["idle"] = cells.table(
         [IDLE, "requests"], [["in 15 intervals", cells.cell(results.series(IDLE, ON), "requests")]]
     )
-    return made
+    shown = [cells.excerpt(made["full"], "MB/s", "p99 of acknowledgements, ms"), cells.excerpt(made["read"], "MB/s")]
+    return pages.Report([pages.with_setup(results, *made.values())], {"tiered": pages.with_setup(results, *shown)})
 
 
 def produce(new_pair: NewPair, count: int, rate: int | None, *, is_tiered: bool) -> Figures:
@@ -174,7 +174,7 @@ def main() -> int:
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
     arguments = parser.parse_args()
     results = measure(arguments)
-    return pages.conclude(results, arguments.cache / "tiered.json", PAGE, blocks, is_smoke=arguments.smoke)
+    return pages.conclude(results, arguments.cache / "tiered.json", report, is_smoke=arguments.smoke)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from harness import markers, plan, tables
+from harness import groups, markers, mirror, mixed, perftest, plan, redis, sqs, tables, tiered
 from harness.cells import cell, number
 from harness.commands import REPOSITORY
 from harness.compare import comparison
@@ -39,6 +39,9 @@ class Cells(unittest.TestCase):
     def test_a_cell_has_the_median_and_the_spread(self):
         self.assertEqual(cell(series(400, 100, 200), "p50_ms"), "200 ±75%")
         self.assertEqual(cell(series(400), "p50_ms"), "400")
+
+    def test_a_figure_with_a_huge_spread_is_a_failed_measurement(self):
+        self.assertEqual(cell(series(2, 5, 290), "p99_ms"), "failed: too unsteady")
 
     def test_failures_are_shown(self):
         self.assertEqual(cell(series(failures=["timeout"]), "p50_ms"), "failed")
@@ -88,10 +91,22 @@ class Pages(unittest.TestCase):
         shutil.copy(REPOSITORY / PAGE, self.root / PAGE)
         (self.root / README).write_text("no markers\n")
 
-    def test_the_filled_page_has_at_most_1500_words(self):
+    def test_the_filled_page_has_at_most_2500_words(self):
         write_pages(self.root, full_results())
-        self.assertLessEqual(len((self.root / PAGE).read_text().split()), 1500)
+        self.assertLessEqual(len((self.root / PAGE).read_text().split()), 2500)
         self.assertEqual((self.root / README).read_text(), "no markers\n")
+
+    def test_each_benchmark_has_its_rows_and_its_place_on_the_page(self):
+        about = dict.fromkeys(["Machine", "Versions", "Runs", "machine", "versions"], "some")
+        page = (self.root / PAGE).read_text()
+        for benchmark in (groups, mirror, perftest, redis, sqs, tiered):
+            with self.subTest(benchmark.__name__):
+                self.assertNotEqual(markers.replace_blocks(page, benchmark.report(Results(about=about)).blocks), page)
+        for name, labels in mixed.SHOWN.items():
+            loads = mixed.TABLES[name].loads
+            rows = {f"{label}: {mixed.FIGURES[it]}" for label, load in loads.items() for it in load.figures}
+            self.assertLessEqual(set(labels), rows)
+            self.assertIn(markers.begin(name), page)
 
     def test_only_the_text_between_the_markers_changes(self):
         before, after = f"before\n{markers.begin('headline')}\n", f"\n{markers.end('headline')}\nafter\n"

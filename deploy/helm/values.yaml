@@ -1,4 +1,4 @@
-# The values of the chart with their defaults. docs/kubernetes.md explains how to run a cluster with it.
+# The values of the chart with their defaults. docs/operate/kubernetes.md explains how to run a cluster with it.
 
 # The number of nodes. To add some, raise it; to remove some, decommission the ones with the highest numbers first. With
 # 0, the whole cluster is stopped and keeps its data.
@@ -31,7 +31,7 @@ security:
   # assigns them.
   userId: 10001
 
-# The bucket for tiered storage and restores (docs/tiered-storage.md).
+# The bucket for tiered storage and restores (docs/operate/tiered-storage.md).
 bucket:
   # Such as s3://history/shop. Empty: none.
   url: ""
@@ -44,7 +44,7 @@ bucket:
 # An existing service account for the pods, such as one with a role that may use the bucket.
 serviceAccountName: ""
 
-# Settings of every node (docs/settings.md), such as {limits: {connections: 2000}}
+# Settings of every node (docs/reference/settings.md), such as {limits: {connections: 2000}}
 settings: {}
 # The same in TOML, as the documentation shows settings. `settings` takes precedence. This value needs Helm 3.17.
 config: ""

@@ -1,5 +1,5 @@
 # Alerts for Prometheus: list this file under `rule_files`, or set monitoring.alerts.enabled in the Helm chart. One scrape
-# job is one cluster, and its name contains "highwater". docs/monitoring.md explains the metrics.
+# job is one cluster, and its name contains "highwater". docs/operate/monitoring.md explains the metrics.
 groups:
   - name: highwater
     rules:
@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer"
-          description: Restart it. If its data is lost, replace it (docs/operations.md, "A node lost its data").
+          description: Restart it. If its data is lost, replace it (docs/operate/recovery.md, "A node lost its data").
 
       - alert: HighwaterNodeNotReady
         expr: highwater_ready == 0
@@ -76,7 +76,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} refuses records: its disk is full"
-          description: Add disk, delete topics, or shorten their retention (docs/operations.md, "A disk is full").
+          description: Add disk, delete topics, or shorten their retention (docs/operate/cluster.md, "A disk is full").
 
       - alert: HighwaterDiskNearlyFull
         expr: highwater_data_disk_free_bytes < 2 * highwater_data_disk_floor_bytes
@@ -84,7 +84,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} has {{ $value | humanize1024 }}B of disk left"
-          description: It will soon refuse records (docs/operations.md, "A disk is full").
+          description: It will soon refuse records (docs/operate/cluster.md, "A disk is full").
 
       # Five minutes, or what your service tolerates.
       - alert: HighwaterGroupLag
@@ -130,7 +130,7 @@ groups:
           summary: "A consumer of queue {{ $labels.queue }} holds messages and settles none ({{ $labels.job }})"
           description: >-
             `highwater queue stats {{ $labels.topic }} --group {{ $labels.group }}` names it. Restart it, or close its
-            connection (docs/queue-operations.md, "Stuck consumers").
+            connection (docs/operate/queues.md, "Stuck consumers").
 
       # More than ten minutes ago. A partition's leader reports them, and another node may lead by now. The count includes
       # the messages in dead-letter queues. The first factor is 1, and adds the name of the queue if the node reports it.
@@ -150,7 +150,7 @@ groups:
           summary: "Queue {{ or $labels.queue $labels.group }} of topic {{ $labels.topic }} has new dead letters ({{ $labels.job }})"
           description: >-
             `highwater dlq list {{ $labels.topic }} --group {{ $labels.group }}` shows them and their reasons
-            (docs/queues.md, "When messages die").
+            (docs/operate/queues.md, "Dead letters").
 
       - alert: HighwaterQueueMessagesDeleted
         expr: |
@@ -163,7 +163,7 @@ groups:
           summary: "Messages of {{ $labels.topic }} were deleted before queue group {{ $labels.group }} had finished them ({{ $labels.job }})"
           description: >-
             The cause is retention.bytes, a request to delete records, or a full disk. Add workers, or raise the limit
-            (docs/queues.md, "Retention").
+            (docs/concepts/queues.md, "Retention").
 
       - alert: HighwaterQueuePaused
         expr: max by (job, topic, group) (highwater_queue_paused) == 1
@@ -171,7 +171,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} delivers nothing ({{ $labels.job }})"
-          description: An operator has paused it, or nearly all its messages fail (docs/queues.md, "When messages die").
+          description: An operator has paused it, or nearly all its messages fail (docs/concepts/queues.md, "Breaker").
 
       - alert: HighwaterProducersHeldBack
         expr: highwater_produce_in_flight_bytes > 0.9 * highwater_produce_in_flight_limit_bytes
@@ -186,7 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} refuses connections ({{ $labels.front }})"
-          description: Clients open too many, or the open file limit is low (docs/operations.md, "Requirements").
+          description: Clients open too many, or the open file limit is low (docs/operate/cluster.md, "Requirements").
 
       - alert: HighwaterSegmentDamaged
         expr: highwater_segments_damaged > 0
@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} cannot repair a damaged segment"
-          description: Run `highwater cluster health` for the reason (docs/operations.md, "The background check").
+          description: Run `highwater cluster health` for the reason (docs/operate/recovery.md, "The background check").
 
       - alert: HighwaterSegmentRepaired
         expr: increase(highwater_segments_repaired_total[1d]) > 0

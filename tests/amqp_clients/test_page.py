@@ -1,4 +1,4 @@
-"""The first program and the commands of docs/rabbitmq.md, as they stand there."""
+"""The first program and the commands of docs/protocols/rabbitmq.md, as they stand there."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 from cluster import AMQP, SECONDS_MAX
 from peer import texts
 
-PAGE = (Path(__file__).parents[2] / "docs/rabbitmq.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/protocols/rabbitmq.md").read_text().partition("\n## Policies")[0]
 
 
 def blocks(language):

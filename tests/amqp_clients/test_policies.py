@@ -106,7 +106,7 @@ def test_policies_and_the_default_type_move_with_definitions(connect):
 
 
 def test_the_commands_of_the_manual_set_and_delete_a_policy():
-    page = (Path(__file__).parents[2] / "docs/rabbitmq-policies.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/protocols/rabbitmq.md").read_text().partition("\n## Policies")[2]
     script = "".join(re.findall("```sh\n(.*?)```", page, re.DOTALL))
     script = script.replace("highwater ", f"'{os.environ['HIGHWATER_BINARY']}' ")
     assert b"dead-letter-exchange" in subprocess.check_output(["bash", "-ec", script], timeout=SECONDS_MAX)

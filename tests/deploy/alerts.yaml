@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: warning, job: highwater, instance: a}
             exp_annotations:
               summary: a of highwater has 9GiB of disk left
-              description: It will soon refuse records (docs/operations.md, "A disk is full").
+              description: It will soon refuse records (docs/operate/cluster.md, "A disk is full").
       - {alertname: HighwaterDiskFull, eval_time: 8m, exp_alerts: []}
       - alertname: HighwaterDiskFull
         eval_time: 12m
@@ -117,7 +117,7 @@ tests:
           - exp_labels: {severity: critical, job: highwater, instance: a}
             exp_annotations:
               summary: "a of highwater refuses records: its disk is full"
-              description: Add disk, delete topics, or shorten their retention (docs/operations.md, "A disk is full").
+              description: Add disk, delete topics, or shorten their retention (docs/operate/cluster.md, "A disk is full").
 
   - name: a slow group, dying messages, and a paused queue
     interval: 1m
@@ -192,7 +192,7 @@ tests:
             exp_annotations:
               summary: Queue failed of topic failed has new dead letters (highwater)
               description: >-
-                `highwater dlq list failed --group amqp` shows them and their reasons (docs/queues.md, "When messages die").
+                `highwater dlq list failed --group amqp` shows them and their reasons (docs/operate/queues.md, "Dead letters").
     promql_expr_test:
       - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
         eval_time: 15m

@@ -41,7 +41,7 @@ def custom(start):
 
 
 def test_the_example_of_the_manual_prints_its_message(custom, capsys):
-    page = (Path(__file__).parents[2] / "docs/sqs.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/protocols/sqs.md").read_text()
     example = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
     example, replaced = re.subn("http://localhost:7480", custom.url(), example)
     assert replaced == 1

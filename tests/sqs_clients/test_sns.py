@@ -171,7 +171,8 @@ def test_a_retry_completes_a_publish_that_one_queue_has_refused(start):
 
 
 def test_the_example_of_the_manual_runs_and_the_command_line_lists_its_topic(start, capsys):
-    node, page = start(), (Path(__file__).parents[2] / "docs/sns.md").read_text()
+    node, page = start(), (Path(__file__).parents[2] / "docs/protocols/sqs.md").read_text()
+    page = page.partition("\n## SNS")[2]
     example, replaced = re.subn(r"http://127\.0\.0\.1:7480", node.url(), page.split("```")[1].removeprefix("python"))
     assert replaced == 1
     exec(example, {})

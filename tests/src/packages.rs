@@ -33,7 +33,7 @@ pub fn run(command: &mut Command) -> Result<String, String> {
     Err(format!("{program}: {}", said.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("failed")))
 }
 
-/// Writes and reads the first message of `docs/install.md` with an installed program, whose server is `node`.
+/// Writes and reads the first message of `docs/start/install.md` with an installed program, whose server is `node`.
 ///
 /// # Panics
 /// If a command fails, or the message does not come back.

@@ -127,7 +127,10 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
         let ended = scene.cluster.try_ready(2).await;
         let log = scene.cluster.log_tail(2);
         assert!(ended.is_err_and(|why| why.starts_with("ended")), "the node serves with an older copy: {log}");
-        assert!(log.contains("older copy") && log.contains("operations.md"), "the message explains what to do: {log}");
+        assert!(
+            log.contains("older copy") && log.contains("docs/operate/recovery.md"),
+            "the message explains what to do: {log}"
+        );
         // With its newest data, the node starts normally.
         damage::wipe(&data);
         std::fs::rename(&newest, &data).expect("the data can be moved back");

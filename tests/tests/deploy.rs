@@ -279,7 +279,7 @@ fn accepts_the_manifests(kubernetes: &Kubernetes, chart: &str) {
 
 /// Writes the values of the manual's section on other settings to a file.
 fn documented_values() -> tempfile::NamedTempFile {
-    let page = std::fs::read_to_string(root().join("docs/kubernetes.md")).expect("the manual");
+    let page = std::fs::read_to_string(root().join("docs/operate/kubernetes.md")).expect("the manual");
     let values = page.split("```").find_map(|block| block.strip_prefix("yaml\nconfig:")).expect("its example");
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     std::fs::write(file.path(), format!("config:{values}")).expect("a file can be written");

@@ -123,13 +123,14 @@ impl Setting {
 }
 
 #[test]
-fn the_pages_contain_the_examples_word_for_word() {
-    for (page, folder, extension) in [("python.md", "python", "py"), ("node.md", "node", "js")] {
-        let text = std::fs::read_to_string(root().join("docs").join(page)).expect("the page");
+fn the_pages_link_to_each_example_or_contain_it_word_for_word() {
+    for (page, folder, extension) in [("docs/start/python.md", "python", "py"), ("docs/start/node.md", "node", "js")] {
+        let text = std::fs::read_to_string(root().join(page)).expect("the page");
         let blocks = blocks(&text);
         for (name, file) in files(&root().join("examples").join(folder), extension) {
-            assert!(blocks.contains(&file), "docs/{page} does not contain examples/{folder}/{name} as it is");
-            assert!(text.contains(&format!("`{name}`")), "docs/{page} does not name {name}");
+            let is_linked = text.contains(&format!("](../../examples/{folder}/{name})"));
+            assert!(is_linked || blocks.contains(&file), "{page} does not contain examples/{folder}/{name} as it is");
+            assert!(text.contains(&format!("`{name}`")), "{page} does not name {name}");
         }
     }
 }

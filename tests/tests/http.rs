@@ -28,12 +28,12 @@ async fn output(mut command: Command) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_prints_what_the_page_says() {
     if !Command::new("curl").args(["--json", "", "--version"]).output().is_ok_and(|ran| ran.status.success()) {
-        return skip("docs/http.md: no curl with --json");
+        return skip("docs/protocols/http.md: no curl with --json");
     }
     let mut cluster = Cluster::new(&highwater_binary(), 3, &[("http.webhook_networks", "127.0.0.1/32")]).await;
     cluster.start().await;
     let receiver = Receiver::start().await;
-    let page = std::fs::read_to_string(root().join("docs/http.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/protocols/http.md")).expect("the page");
     let page = page.replace("localhost:7480", cluster.http_address(2)).replace(":8080", &format!(":{}", receiver.port));
     prints_what_it_says(&page, 30, &cluster).await;
 }
@@ -42,7 +42,8 @@ async fn curl_prints_what_the_page_says() {
 async fn the_command_line_prints_what_the_page_about_compaction_says() {
     let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
     cluster.start().await;
-    let page = std::fs::read_to_string(root().join("docs/compaction.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/concepts/topics.md")).expect("the page");
+    let (_, page) = page.split_once("\n## Compaction").expect("the section");
     prints_what_it_says(&page.replace(" highwater ", &format!(" '{}' ", cluster.binary().display())), 3, &cluster)
         .await;
 }

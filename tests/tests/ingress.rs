@@ -1,4 +1,4 @@
-//! The set-up of `docs/security.md`: three nodes behind nginx with TLS and a path prefix, whose only users are those of an
+//! The set-up of `docs/operate/security.md`: three nodes behind nginx with TLS and a path prefix, whose only users are those of an
 //! identity provider. Every front and the console are used through each node. About 10 s.
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "this test writes files and runs programs as an operator would")]
@@ -100,8 +100,7 @@ impl Setup {
 
     /// Starts nginx with the manual's configuration, in which all nodes but one are down for HTTP and gRPC.
     async fn nginx(&self, programs: &Path, through: u64) -> Nginx {
-        let page = std::fs::read_to_string(root().join("docs/security.md")).expect("the manual");
-        let mut text = page.split("```").find_map(|block| block.strip_prefix("nginx")).expect("its example").to_owned();
+        let mut text = std::fs::read_to_string(root().join("deploy/nginx.conf")).expect("the example");
         for other in (1..=3).filter(|node| *node != through) {
             for port in [7480, 7402] {
                 text = text.replace(&format!("node-{other}:{port};"), &format!("node-{other}:{port} down;"));
@@ -112,8 +111,9 @@ impl Setup {
             ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};"));
         let text = text.replace("\nhttp {", &format!("\nhttp {{ access_log off; {}", files.concat()));
         let module = shown(programs.join("ngx_stream_module.so"));
-        let text =
-            format!("load_module {module}; daemon off; master_process off; pid pid; error_log log; events {{}} {text}");
+        let text = format!(
+            "load_module {module}; daemon off; master_process off; pid pid; error_log log; events {{}}\n{text}"
+        );
         std::fs::write(self.private.file("nginx.conf"), text).expect("a file can be written");
         let mut nginx = Command::new(programs.join("nginx"));
         let mut nginx =

@@ -15,6 +15,7 @@ mod ingress;
 mod kafka_clients;
 mod listeners;
 mod login;
+mod manual;
 mod mirrors;
 mod packages;
 mod power_loss;

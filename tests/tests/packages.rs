@@ -32,7 +32,7 @@ fn must(command: &mut Command) -> String {
     run(command).unwrap_or_else(|why| panic!("{why}"))
 }
 
-/// Starts an installed program as `docs/install.md` does, and writes and reads the first message.
+/// Starts an installed program as `docs/start/install.md` does, and writes and reads the first message.
 fn works(program: &Path) {
     let data = tempfile::tempdir().expect("a temporary folder");
     let node = Node::start(&program.to_string_lossy(), data.path());

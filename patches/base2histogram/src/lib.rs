@@ -3,7 +3,7 @@
 //! Owns: the part of the `base2histogram` crate's interface that openraft compiles against. That crate prepares tables
 //! for sixteen resolutions at the first use, 26 MB that stay in memory, more than the rest of an idle node; openraft
 //! records the sizes of its replication batches in one histogram a group, which nothing reads unless its
-//! `runtime-stats` feature is on. `docs/adr/013` has the measurement.
+//! `runtime-stats` feature is on. `docs/adr/025` has the reason.
 //!
 //! Never: resolves finer than a power of two, or holds a table.
 

@@ -1,4 +1,4 @@
-//! The page `docs/rust.md` begins with the same program as the README of the crate. The examples of both are compiled with the
+//! The page `docs/start/rust.md` begins with the same program as the README of the crate. The examples of both are compiled with the
 //! documentation. The README of the repository shows a part of the example `quick_start`.
 
 /// Returns the first program of a page.

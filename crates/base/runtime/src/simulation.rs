@@ -2,7 +2,7 @@
 //!
 //! Owns: the one place that passes work to blocking threads, and the switch that puts a thread into a simulation. There
 //! the same work runs in its turn on that thread, after a delay drawn from the seed, and a task does the work of a data
-//! directory's threads. So one seed gives one order of events (`docs/adr/075`).
+//! directory's threads. So one seed gives one order of events (`docs/adr/065`).
 //!
 //! Never: simulates unless a test has requested it for its thread, with [`simulate`].
 #![allow(clippy::disallowed_methods, reason = "this is the place that uses blocking threads")]

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The coordinators are the partitions of an internal topic, so placement, moves, drain, leader balance and catch-up
-//! work as for every other partition: see `docs/adr/081`.
+//! work as for every other partition: see `docs/adr/080`.
 
 mod decider;
 mod error;

@@ -1,4 +1,4 @@
-//! The background check of sealed segments, and the repair of damaged ones while the node runs (`docs/adr/151`).
+//! The background check of sealed segments, and the repair of damaged ones while the node runs (`docs/adr/052`).
 //!
 //! ```text
 //!   check, reader ─► damage is noted in the log ─► repair: intact frames + copies from other replicas ─► new segment

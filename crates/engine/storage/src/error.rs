@@ -10,7 +10,7 @@ use thiserror::Error;
 
 /// Advice for a lost or damaged file. Ends an error message.
 pub const REPLACE_THE_NODE: &str = "do not replace it with an older copy, which lacks later votes and \
-     acknowledgements: replace this node with a new one (operations.md, \"A node lost its data\"). In a cluster of one \
+     acknowledgements: replace this node with a new one (docs/operate/recovery.md, \"A node lost its data\"). In a cluster of one \
      node, or for a log without replicas, `highwater recover logs` continues with what is intact";
 
 /// Returns whether a file was not opened because too many are open.

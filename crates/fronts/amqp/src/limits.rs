@@ -1,4 +1,4 @@
-//! The limits of a connection. `docs/rabbitmq.md` states them for users.
+//! The limits of a connection. `docs/protocols/rabbitmq.md` states them for users.
 
 use std::time::Duration;
 

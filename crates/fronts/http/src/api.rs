@@ -137,8 +137,8 @@ mod tests {
         assert!(routed.len() > 20);
         for path in routed {
             assert!(
-                include_str!("../../../../docs/http.md").contains(&format!(" {path}`")),
-                "docs/http.md lacks {path}"
+                include_str!("../../../../docs/protocols/http.md").contains(&format!(" {path}`")),
+                "docs/protocols/http.md lacks {path}"
             );
         }
         let (text, schemas) = (specification.to_json().unwrap(), specification.components.unwrap().schemas);

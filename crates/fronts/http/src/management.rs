@@ -190,7 +190,7 @@ fn no_such_path(section: &str) -> ApiError {
     let is_served = matches!(section, "users" | "permissions" | "policies" | "operator-policies");
     match Unsupported::of_section(&section.replace('-', "_")).filter(|_| !is_served) {
         Some(part) => ApiError::new(ErrorCode::Unsupported, format!("/api/{section} is not served: {}", part.advice)),
-        None => unknown("this route of RabbitMQ's management API is not served; docs/rabbitmq-management.md lists all"),
+        None => unknown("this route of RabbitMQ's management API is not served; docs/protocols/rabbitmq.md lists all"),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The table of APIs, with the versions that are served and their encoding.
 //!
-//! Owns: the only list of versions. `ApiVersions`, the version check and `docs/kafka.md` all use it.
+//! Owns: the only list of versions. `ApiVersions`, the version check and `docs/protocols/kafka.md` all use it.
 //!
 //! Invariant: everything in the table is implemented.
 

@@ -1,4 +1,4 @@
-//! The limits of a connection. `docs/redis.md` lists them.
+//! The limits of a connection. `docs/protocols/redis.md` lists them.
 
 use std::time::Duration;
 

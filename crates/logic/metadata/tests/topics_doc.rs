@@ -4,7 +4,7 @@ use highwater_metadata::settings::{Setting, Unit};
 
 #[test]
 fn the_page_has_a_line_for_every_setting() {
-    let page = include_str!("../../../../docs/topics.md");
+    let page = include_str!("../../../../docs/concepts/topics.md");
     let lines: Vec<&str> = page.lines().filter(|line| line.starts_with("| `")).collect();
     let (unused, used): (Vec<Setting>, Vec<_>) =
         Setting::ALL.iter().partition(|one| one.definition().unit == Unit::Unused);

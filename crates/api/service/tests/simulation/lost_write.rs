@@ -1,4 +1,4 @@
-//! Recognises the one kind of damage that no replica can notice (`docs/adr/056`): the newest entries of a log vanish without a
+//! Recognises the one kind of damage that no replica can notice (`docs/adr/052`): the newest entries of a log vanish without a
 //! trace, as on a disk that confirms a sync and does not do it.
 
 use std::path::Path;

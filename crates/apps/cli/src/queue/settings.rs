@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn the_documentation_has_the_defaults() {
-        let page = include_str!("../../../../../docs/queues.md");
+        let page = include_str!("../../../../../docs/concepts/queues.md");
         for (option, default) in SettingsRow(QueueSettings::defaults()).options() {
             let start = format!("| `--{option}` | ");
             let line = page.lines().find_map(|line| line.strip_prefix(&start)).unwrap_or_else(|| panic!("{option}"));

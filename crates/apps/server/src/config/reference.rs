@@ -15,12 +15,12 @@ A setting has the same name in all three places, and the later ones override the
 
 A node reads its settings when it starts, and refuses unknown ones. `highwater config` prints the resulting values and the
 source of each. A section such as `[alone.grpc]` applies only to a node without `cluster.first_voters` and `cluster.join`.
-[Topics](topics.md) and [queues](queues.md) have settings of their own.
+[Topics](../concepts/topics.md) and [queues](../concepts/queues.md) have settings of their own.
 
 <!-- Generated from crates/apps/server/src/config/raw.rs: HIGHWATER_UPDATE=1 cargo test --workspace the_reference_page -->
 ";
 
-/// Returns the text of `docs/settings.md`.
+/// Returns the text of `docs/reference/settings.md`.
 pub(super) fn page() -> String {
     let sections = OPTIONS.chunk_by(|one, other| one.section == other.section).map(|options| {
         let (section, rows) = (options.first().map_or("", |first| first.section), options.iter().map(row));

@@ -39,7 +39,7 @@ const MEMORY_BYTES_MIN: u64 = 64 * MIB;
 const PRODUCE_BYTES_MIN: u64 = 32 * MIB;
 const _: () = assert!(limits::MESSAGE_BYTES_MAX as u64 + MIB <= PRODUCE_BYTES_MIN);
 const PRODUCE_BYTES_MAX: u64 = 4 * GIB - 1;
-/// The memory that a replica needs, as measured: see docs/adr/023.
+/// The memory that a replica needs, with room for a running core of openraft: see docs/adr/025.
 const REPLICA_BYTES: u64 = MIB / 4;
 /// Above this number the processor is the limit, and that cannot be computed in advance.
 const REPLICAS_AUTO_MAX: u64 = 12_000;

@@ -303,7 +303,7 @@ fn kept(path: &str, generated: &str) -> String {
 fn the_reference_page_is_the_table() {
     let page = reference::page();
     let advice = "update it with HIGHWATER_UPDATE=1 cargo test --workspace the_reference_page";
-    assert_eq!(kept("docs/settings.md", &page), page, "{advice}");
+    assert_eq!(kept("docs/reference/settings.md", &page), page, "{advice}");
     assert!(OPTIONS.iter().all(|option| page.contains(&format!("\n| `{}` | `", option.key))));
 }
 

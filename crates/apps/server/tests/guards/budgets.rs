@@ -324,7 +324,8 @@ fn strangers_take_neither_the_connections_nor_the_memory_of_users() {
 
 #[test]
 fn the_manual_lists_every_budget() {
-    let rows = include_str!("../../../../../docs/budgets.md").lines().filter_map(|line| line.strip_prefix("| `"));
+    let rows =
+        include_str!("../../../../../docs/reference/budgets.md").lines().filter_map(|line| line.strip_prefix("| `"));
     let names: Vec<_> = rows.filter_map(|row| Some(row.split_once("` |")?.0)).collect();
     assert_eq!(names, Budget::ALL.map(Budget::name));
 }

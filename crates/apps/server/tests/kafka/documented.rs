@@ -1,4 +1,4 @@
-//! Keeps the table of versions in `docs/kafka.md` equal to the table in the code.
+//! Keeps the table of versions in `docs/protocols/kafka.md` equal to the table in the code.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ const END: &str = "<!-- end of apis -->";
 
 #[test]
 fn the_versions_that_are_documented_are_those_that_are_served() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/kafka.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/protocols/kafka.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = text.split_once(BEGIN).unwrap();
     let (_, after) = rest.split_once(END).unwrap();

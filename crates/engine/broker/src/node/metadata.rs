@@ -314,7 +314,7 @@ impl Metadata {
     /// Waits for a future, and logs the reason from time to time.
     async fn log_while_waiting<T>(&self, what: &'static str, wait: impl Future<Output = T>) -> T {
         const ADVICE: &str = "start the nodes that are down: a majority of the nodes must be running. If this node has a \
-                              new address, see operations.md, \"Move to new addresses\"";
+                              new address, see docs/operate/cluster.md, \"Move to new addresses\"";
         tokio::pin!(wait);
         let mut log = LongWait::new(&self.clock);
         loop {

@@ -34,7 +34,7 @@ pub enum NodeFailure {
     #[error(
         "the data directory is an older copy of the one that node {node} had: it ends with {found}, and node \
          {witness} remembers {remembered}. The votes and records since then are missing, so this node must not run: \
-         replace it with a new node that has an empty data directory (operations.md, \"A node lost its data\")"
+         replace it with a new node that has an empty data directory (docs/operate/recovery.md, \"A node lost its data\")"
     )]
     OlderCopy {
         node: NodeId,

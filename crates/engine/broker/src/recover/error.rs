@@ -12,7 +12,7 @@ pub enum RecoverError {
     #[error(transparent)]
     Open(OpenError),
     #[error(
-        "{} is damaged or missing, and belongs to no single log, so this command cannot repair it; see operations.md, \
+        "{} is damaged or missing, and belongs to no single log, so this command cannot repair it; see docs/operate/recovery.md, \
          \"A disk damaged something\"",
         .0.display()
     )]

@@ -12,7 +12,7 @@
 //!   offset of the next record is known.
 //! - The committed index is not saved: after a start, the leader's commit index decides what is applied.
 //!
-//! Appends are made inline (`docs/adr/020`). Truncation and purge sync the disk, so they run on other
+//! Appends are made inline (`docs/adr/025`). Truncation and purge sync the disk, so they run on other
 //! threads.
 
 use std::collections::VecDeque;

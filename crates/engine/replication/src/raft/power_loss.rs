@@ -7,7 +7,7 @@
 //! skips the offsets up to there with its first entry.
 //!
 //! A replica that dropped a torn tail after a power loss may have acknowledged it too, if the disk has damaged it
-//! (`docs/adr/056`). It follows the same rules, but its vote skips no offsets. So it also votes beside an intact majority,
+//! (`docs/adr/052`). It follows the same rules, but its vote skips no offsets. So it also votes beside an intact majority,
 //! which may have no log to campaign with.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A log that drops a torn tail after a power loss gets the mark `lost` with offset 0. The tail may have been acknowledged and
-//! then damaged (`docs/adr/056`), but other replicas have it in that case, so no offset has to be skipped.
+//! then damaged (`docs/adr/052`), but other replicas have it in that case, so no offset has to be skipped.
 //!
 //! The marks are empty files. A process that was killed finds the same page cache again, and has lost nothing.
 //!

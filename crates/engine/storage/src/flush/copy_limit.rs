@@ -1,4 +1,4 @@
-//! Chooses between writing twice, through the journal, and writing once (`docs/adr/018`).
+//! Chooses between writing twice, through the journal, and writing once (`docs/adr/016`).
 //!
 //! The journal saves operations and costs bytes. What a disk is short of shows in the writes that pile up during a round:
 //! they stay small while it has bandwidth to spare, and grow when it has none. So no setting and no clock is needed.

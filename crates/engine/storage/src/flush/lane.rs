@@ -1,4 +1,4 @@
-//! The lane: the small writes of quiet logs pass a round that has large ones (`docs/adr/017`).
+//! The lane: the small writes of quiet logs pass a round that has large ones (`docs/adr/016`).
 //!
 //! Such a round first makes them durable in the journal and releases them. While it then waits for the disk, a second thread
 //! does the same for those that arrive, and the round keeps the disk's queue short for them.

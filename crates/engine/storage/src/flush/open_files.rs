@@ -1,4 +1,4 @@
-//! The file descriptors of the segments that logs append to (`docs/adr/015`).
+//! The file descriptors of the segments that logs append to (`docs/adr/010`).
 //!
 //! Owns: the limit on their number, closing those that are not used, and opening them again. Never: closes a descriptor
 //! with writes that were not synced, because the kernel may forget a failed write-back once the file is closed.

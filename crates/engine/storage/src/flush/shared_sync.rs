@@ -1,4 +1,4 @@
-//! Lets logs that are opened at the same time share their syncs (`docs/adr/012`).
+//! Lets logs that are opened at the same time share their syncs (`docs/adr/011`).
 //!
 //! Callers that arrive while a sync runs form a group. One of them then syncs for the whole group, with one sync of the
 //! filesystem. A caller that is alone syncs only its own files.

@@ -1,4 +1,4 @@
-//! Sends pending bytes to the disk in pieces, so that other writes find its queue short (`docs/adr/018`).
+//! Sends pending bytes to the disk in pieces, so that other writes find its queue short (`docs/adr/016`).
 //!
 //! Never: makes anything durable. It only leaves less to do for the sync that follows.
 

@@ -27,7 +27,7 @@ impl NodeProblem {
         kind: "bucket-versioned",
         severity: Severity::Warning,
         advice: "add a lifecycle rule that expires noncurrent versions, and then set bucket.versions_expire = true \
-                 (tiered-storage.md, \"Versioning and Object Lock\")",
+                 (docs/operate/tiered-storage.md, \"Versioning and Object Lock\")",
     };
     pub(crate) const OBJECT_DAMAGED: Self = Self {
         kind: "object-damaged",
@@ -37,7 +37,7 @@ impl NodeProblem {
     pub(crate) const SEGMENT_DAMAGED: Self = Self {
         kind: "segment-damaged",
         severity: Severity::Critical,
-        advice: "check the disk, and start the nodes that are down; the node retries the repair (operations.md, \"The \
+        advice: "check the disk, and start the nodes that are down; the node retries the repair (docs/operate/recovery.md, \"The \
                  background check\")",
     };
     pub(crate) const ONLY_COPY_DAMAGED: Self = Self {
@@ -54,17 +54,17 @@ impl NodeProblem {
         kind: "clock-wrong",
         severity: Severity::Warning,
         advice: "compare the clocks of all nodes, and correct the wrong ones; a node follows a jump after a minute, or after \
-                 an hour if it leads more than five minutes ahead (clocks.md)",
+                 an hour if it leads more than five minutes ahead (docs/concepts/guarantees.md)",
     };
     pub(crate) const DISK_SHARE: Self = Self {
         kind: "disk-share-used",
         severity: Severity::Critical,
-        advice: "add disk space, delete its topics, or shorten their retention; other topics still take records (budgets.md)",
+        advice: "add disk space, delete its topics, or shorten their retention; other topics still take records (docs/reference/budgets.md)",
     };
     pub(crate) const MEMORY_QUEUE_FULL: Self = Self {
         kind: "memory-queue-full",
         severity: Severity::Warning,
-        advice: "consume, purge or delete the queue, or make it durable; other queues still get their messages (rabbitmq.md)",
+        advice: "consume, purge or delete the queue, or make it durable; other queues still get their messages (docs/protocols/rabbitmq.md)",
     };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };

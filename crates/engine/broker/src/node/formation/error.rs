@@ -49,7 +49,7 @@ pub enum FormationError {
     /// The cluster exists, and another data directory has this node's place.
     #[error(
         "node {place} of cluster {cluster} is registered with a different data directory; a node that lost its data \
-         must join under a new id: set cluster.join instead of cluster.first_voters, and see operations.md"
+         must join under a new id: set cluster.join instead of cluster.first_voters, and see docs/operate/recovery.md"
     )]
     PlaceTaken { cluster: ClusterId, place: NodeId },
     /// The cluster exists, and this node was never part of it.

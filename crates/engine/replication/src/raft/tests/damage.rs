@@ -77,7 +77,7 @@ async fn a_damaged_log_begins_anew_and_is_filled_by_the_others() {
     }
 }
 
-/// Nothing readable behind the damage proves that it was durable, but the checkpoint does (`docs/adr/056`).
+/// Nothing readable behind the damage proves that it was durable, but the checkpoint does (`docs/adr/052`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_end_that_is_gone_is_damage_once_a_checkpoint_stands_for_it() {
     let mut cluster = Cluster::start().await;

@@ -67,7 +67,7 @@ impl Flusher {
                 continue;
             };
             for (row, copy) in copies {
-                // Even bytes that are there are written again (`docs/adr/012`).
+                // Even bytes that are there are written again (`docs/adr/011`).
                 let found = if copy.is_none() { read_intact(&*file, &path, row)? } else { None };
                 let write = |bytes| {
                     file.write_at(row.position, &mut [IoSlice::new(bytes)])

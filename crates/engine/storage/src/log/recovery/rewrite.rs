@@ -1,4 +1,4 @@
-//! Makes durable what recovery has read, by writing it again (`docs/adr/012`). If the last process stopped because a
+//! Makes durable what recovery has read, by writing it again (`docs/adr/011`). If the last process stopped because a
 //! sync failed, the contents may exist only in the page cache, and another sync alone would not report that.
 //!
 //! ```text
