@@ -104,6 +104,12 @@ def test_the_partitions_of_another_topic_are_read_by_offsets(nodes, here, key):
             here.execute_command(*change.format(partition).split())
 
 
+def test_an_entry_is_found_by_its_id(nodes, here, key):
+    chosen, generated = here.xadd(key, {"value": "a"}, id="5-1"), here.xadd(key, {"value": "b"})
+    for offset, entry in enumerate((chosen, generated)):
+        assert nodes.command(f"message where {key} --id {entry}").startswith(f"{key}-0 {offset},")
+
+
 def test_a_tombstone_has_no_value_and_headers_replace_no_field(nodes, here, key):
     nodes.command(f"topic create {key}")
     nodes.command(f"produce {key} --key anna --tombstone -H key=other")

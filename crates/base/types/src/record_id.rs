@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use crate::batch::Record;
 use crate::{Offset, Timestamp, message};
 
 /// The header of a record whose id is not its timestamp and its offset. The value is `ID@TIMESTAMP`, so that it has no effect
@@ -36,6 +37,13 @@ impl RecordId {
             Some(Self { ms: ms.parse().ok()?, sequence: sequence.parse().ok()? })
         };
         header.and_then(chosen).unwrap_or(Self { ms: timestamp.as_ms().max(0).unsigned_abs(), sequence: offset.get() })
+    }
+
+    /// Returns the id of a stored record.
+    #[must_use]
+    pub fn of_record(record: &Record) -> Self {
+        let header = record.headers.iter().find(|header| header.name.as_str() == ID_HEADER);
+        Self::of(record.offset, record.timestamp, header.and_then(|header| header.value.as_deref()))
     }
 
     /// Returns the value of the [`ID_HEADER`] that gives this id to a record with a timestamp.

@@ -10,7 +10,6 @@ use highwater_groups::queue::{RangeSet, limits};
 use highwater_metadata::QueueRetention;
 use highwater_tier::Stored;
 use highwater_types::batch::{BatchHeader, empty_batch, retain};
-use highwater_types::record_id::ID_HEADER;
 use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 
 use super::PartitionHandle;
@@ -83,10 +82,7 @@ impl PartitionHandle {
     async fn last_id_before(&self, end: Offset) -> Result<RecordId, RecordsError> {
         let last = [self.shift(end, -1, true).await?];
         let (records, _) = self.records_within(&last, 1, Duration::ZERO).await?;
-        Ok(records.first().filter(|record| record.offset < end).map_or(RecordId::MIN, |record| {
-            let header = record.headers.iter().find(|header| header.name.as_str() == ID_HEADER);
-            RecordId::of(record.offset, record.timestamp, header.and_then(|header| header.value.as_deref()))
-        }))
+        Ok(records.first().filter(|record| record.offset < end).map_or(RecordId::MIN, RecordId::of_record))
     }
 
     /// Writes notes if the `expected` ones are as given. With `needs_room`, a full disk refuses that as it does records.
