@@ -6,7 +6,7 @@
 mod node_settings;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use highwater_server::config::{Config, Sources};
@@ -58,7 +58,15 @@ pub(crate) fn run(args: DevArgs) -> Result<(), CliError> {
     let data = config.data.dir.clone();
     check_data(&data, args.nodes, config.grpc.listen.port())?;
     let configs = if args.nodes == 1 { Ok(vec![config]) } else { load_several(&args.node, &config, args.nodes) };
-    run_nodes(configs?, move |nodes| banner(nodes, &data, &own_name()))
+    let configs = configs?;
+    let socket = configs.first().and_then(socket_for_commands);
+    run_nodes(configs, move |nodes| banner(nodes, &data, &own_name(), socket.as_deref()))
+}
+
+/// Returns the node's socket if its port needs a certificate or a login, which the commands of the banner do not have.
+fn socket_for_commands(config: &Config) -> Option<PathBuf> {
+    let is_protected = config.tls.is_some() || config.auth.first_user.is_some();
+    is_protected.then(|| config.data.dir.join(highwater_storage::LOCAL_SOCKET))
 }
 
 /// Returns what every node of `dev` begins with: its webhooks may call programs on this machine.
@@ -138,11 +146,15 @@ fn own_name() -> String {
     called.filter(|name| !name.is_empty() && !name.contains(' ')).unwrap_or_else(|| "highwater".to_owned())
 }
 
-fn banner(nodes: &[NodeAddresses], data: &Path, name: &str) -> String {
+fn banner(nodes: &[NodeAddresses], data: &Path, name: &str, socket: Option<&Path>) -> String {
     let (version, count, data) = (env!("CARGO_PKG_VERSION"), nodes.len(), data.display());
     let clients = addresses(nodes.iter().map(|node| node.clients));
     let is_default = nodes.first().is_some_and(|node| node.clients.to_string() == DEFAULT_SERVER);
-    let server = if is_default { String::new() } else { format!(" --server {clients}") };
+    let server = match socket {
+        Some(socket) => format!(" --server 'unix:{}'", socket.display()),
+        None if is_default => String::new(),
+        None => format!(" --server {clients}"),
+    };
     let http = addresses(nodes.iter().filter_map(|node| node.http));
     let pages = if http == "off" { "" } else { " (console in a browser, /v1, /metrics, /readyz)" };
     let kafka = kafka_line(nodes);
@@ -223,7 +235,7 @@ mod tests {
 
     #[test]
     fn the_commands_of_the_banner_reach_the_node() {
-        let other = banner(&[node(9999, Some(9998))], Path::new("d"), "./highwater");
+        let other = banner(&[node(9999, Some(9998))], Path::new("d"), "./highwater", None);
         assert_eq!(other.matches("./highwater ").count(), 3);
         assert_eq!(other.matches("--server 127.0.0.1:9999").count(), 3);
         assert!(
@@ -233,16 +245,22 @@ mod tests {
         assert!(other.contains("Kafka        127.0.0.1:9999"), "{other}");
         assert!(other.contains("AMQP         127.0.0.1:10000"), "{other}");
         assert!(other.contains("Redis        127.0.0.1:10001"), "{other}");
-        let usual = banner(&[node(7400, None)], Path::new("d"), "highwater");
+        let usual = banner(&[node(7400, None)], Path::new("d"), "highwater", None);
         assert!(usual.contains("HTTP         off") && usual.contains("Kafka        off"), "{usual}");
         assert!(!usual.contains("--server"), "{usual}");
         assert!(usual.contains("acknowledged = fsynced"), "{usual}");
     }
 
     #[test]
+    fn the_commands_for_a_protected_node_use_its_socket() {
+        let text = banner(&[node(7400, None)], Path::new("d"), "highwater", Some(Path::new("d/local.sock")));
+        assert_eq!(text.matches(" --server 'unix:d/local.sock'\n").count(), 3, "{text}");
+    }
+
+    #[test]
     fn the_commands_of_a_clusters_banner_reach_every_node() {
         let nodes = [1, 2, 3].map(|port| node(port, Some(port + 10)));
-        let text = banner(&nodes, Path::new("d"), "highwater");
+        let text = banner(&nodes, Path::new("d"), "highwater", None);
         assert!(text.contains("127.0.0.1:11,127.0.0.1:12,127.0.0.1:13 ("), "{text}");
         assert_eq!(text.matches("--server 127.0.0.1:1,127.0.0.1:2,127.0.0.1:3").count(), 6, "{text}");
         assert!(text.contains("-r 3"), "{text}");
@@ -250,7 +268,7 @@ mod tests {
             let address = SocketAddr::from(([127, 0, 0, 1], port));
             NodeAddresses { kafka_listeners: [("outside".to_owned(), address)].into(), ..node(1, Some(port)) }
         });
-        let text = banner(&named, Path::new("d"), "highwater");
+        let text = banner(&named, Path::new("d"), "highwater", None);
         let expected =
             "\n  Kafka        127.0.0.1:22,127.0.0.1:23\n               127.0.0.1:21,127.0.0.1:22 (outside)\n";
         assert!(text.contains(expected), "{text}");
