@@ -68,8 +68,7 @@ pub(super) fn no_user(name: &str) -> ApiError {
 impl Service {
     /// Returns whether the client's user has a tag.
     pub(crate) fn has_tag(&self, tag: &str) -> bool {
-        let image = self.router.image();
-        self.login().name().and_then(|name| image.user(name)).is_some_and(|user| tags_of(user).any(|it| it == tag))
+        self.own_tags().iter().any(|it| it == tag)
     }
 
     pub(crate) fn own_tags(&self) -> Vec<String> {

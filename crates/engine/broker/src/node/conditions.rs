@@ -178,7 +178,8 @@ impl Conditions {
             (Some(Turn::Begins), Err(below)) => tracing::error!("the disk is full, so records are refused: {below}"),
             (Some(Turn::Begins), Ok(())) => tracing::error!(
                 free_bytes = gate.free_bytes(),
-                "the disk refuses writes as if it were full; check for a disk quota on the data directory"
+                "the disk has refused writes as full; check whether another program fills it, and for a disk quota on \
+                 the data directory"
             ),
             (Some(Turn::Ends { lasted, .. }), _) => {
                 tracing::info!(free_bytes = gate.free_bytes(), ?lasted, "the disk has enough free space again");
