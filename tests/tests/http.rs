@@ -50,7 +50,7 @@ async fn the_command_line_prints_what_the_page_about_compaction_says() {
 
 /// Runs the commands of a page, of which it has more than `least`.
 async fn prints_what_it_says(page: &str, least: usize, cluster: &Cluster) {
-    let session = format!("\n{}", blocks(page).concat());
+    let session = format!("\n{}", blocks(page).into_iter().filter(|block| block.starts_with("$ ")).collect::<String>());
     let steps: Vec<_> = session.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, ""))).collect();
     assert!(steps.len() > least, "the commands were not found");
     let mut shell = Command::new("bash");
