@@ -93,9 +93,9 @@ impl Defaults {
 
     /// Returns these defaults, and where they are missing, the others.
     fn or(self, others: Self) -> Self {
-        // It belongs to the servers, so two sources are not mixed.
-        let access =
-            if self.server.is_some() || self.access != Access::default() { self.access } else { others.access };
+        // Certificates and logins belong to the servers. So those of the others never go to these servers, and their own
+        // servers are not reached without their CA because a login is given here.
+        let access = if self.server.is_some() { self.access } else { self.access.or(others.access) };
         Self { server: self.server.or(others.server), output: self.output.or(others.output), access }
     }
 
@@ -141,6 +141,25 @@ mod tests {
         assert_eq!(found(None, &[(PROFILE, "test"), (SERVER, "a:1")]), ("a:1".to_owned(), None));
         assert_eq!(found(Some("test"), &[(SERVER, "a:1"), (OUTPUT, "JSON")]), ("test:1".to_owned(), json));
         assert_eq!(found(None, &[(PROFILE, ""), (SERVER, "")]), ("-".to_owned(), None), "no profile at all");
+    }
+
+    fn access(variables: &[(&str, &str)]) -> String {
+        let text = "current = 'prod'\n[profile.prod]\nserver = ['prod:1']\nca = 'ca'\ncert = 'c'\ncert_key = 'k'\n\
+                    user = 'ben'\npassword_file = 'p'";
+        let variable =
+            |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+        let found = Defaults::of(None, variable, || Ok(toml::from_str(text).unwrap())).unwrap().access;
+        crate::args::AccessArgs::OPTIONS.map(|(_, option)| found.get(option).unwrap_or("-")).join(" ")
+    }
+
+    #[test]
+    fn a_login_in_variables_keeps_the_encryption_of_the_profile() {
+        assert_eq!(access(&[(USER, "anna")]), "ca c k anna - -", "without the password of the profile's user");
+        assert_eq!(access(&[(TOKEN_FILE, "t")]), "ca c k - - t");
+        assert_eq!(access(&[(PASSWORD_FILE, "q")]), "ca c k ben q -");
+        assert_eq!(access(&[(CA, "other")]), "other c k ben p -");
+        assert_eq!(access(&[(CERT, "d"), (CERT_KEY, "l")]), "ca d l ben p -");
+        assert_eq!(access(&[(SERVER, "a:1"), (USER, "anna")]), "- - - anna - -", "other servers get nothing of it");
     }
 
     #[test]

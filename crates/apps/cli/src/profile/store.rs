@@ -91,6 +91,18 @@ impl Access {
             _ => None,
         }
     }
+
+    /// Returns this CA, client certificate and login, and for each that is missing, that of the others.
+    pub(crate) fn or(self, others: Self) -> Self {
+        let has_certificate = self.cert.is_some() || self.cert_key.is_some();
+        let (cert, cert_key) =
+            if has_certificate { (self.cert, self.cert_key) } else { (others.cert, others.cert_key) };
+        let (user, password_file, token_file) = match (self.user, self.token_file) {
+            (None, None) => (others.user, self.password_file.or(others.password_file), others.token_file),
+            (user, token_file) => (user, self.password_file, token_file),
+        };
+        Self { ca: self.ca.or(others.ca), cert, cert_key, user, password_file, token_file }
+    }
 }
 
 /// All profiles, and which of them is current.
