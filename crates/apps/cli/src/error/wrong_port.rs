@@ -36,7 +36,7 @@ pub(crate) async fn explained(error: impl Into<ClientError>, uses_tls: bool) -> 
     let cause = match by_reason(reason) {
         Some(cause) => Some(cause),
         None if is_silence(reason) => None,
-        None => timeout(TIMEOUT, by_asking(server, uses_tls)).await.ok().flatten(),
+        None => timeout(TIMEOUT, by_asking(server, uses_tls, is_closed(reason))).await.ok().flatten(),
     };
     match cause.map(|(cause, advice)| (format!("{server} {cause} ({reason})"), advice)) {
         Some((message, advice)) => CliError::WrongPort { message, advice, original: Box::new(error.into()) },
@@ -49,6 +49,11 @@ fn is_silence(reason: &str) -> bool {
     ["refused", "timed out", "timeout", "in time", "within", "elapsed", "lookup"]
         .iter()
         .any(|word| reason.contains(word))
+}
+
+/// Returns whether the server has closed the connection.
+fn is_closed(reason: &str) -> bool {
+    ["closed", "broken pipe", "Broken pipe", "reset"].iter().any(|word| reason.contains(word))
 }
 
 /// Returns the cause and the advice for a failure that the TLS library has named.
@@ -67,7 +72,7 @@ fn by_reason(reason: &str) -> Option<(&'static str, &'static str)> {
     }
 }
 
-async fn by_asking(server: &str, uses_tls: bool) -> Option<(&'static str, &'static str)> {
+async fn by_asking(server: &str, uses_tls: bool, is_closed: bool) -> Option<(&'static str, &'static str)> {
     let to_http = answer(server, HTTP_REQUEST).await;
     if to_http.starts_with(b"AMQP") {
         return Some(("is a port for RabbitMQ's clients (AMQP)", USE_GRPC));
@@ -90,6 +95,11 @@ async fn by_asking(server: &str, uses_tls: bool) -> Option<(&'static str, &'stat
         {
             Some(("does not use TLS", "leave out --ca and --cert; they may come from a variable or the profile"))
         }
+        // In TLS 1.3 the client finishes its handshake first, so it may see the end of the connection before the alert.
+        (true, true) if is_closed => Some((
+            "closed the connection after the TLS handshake, as it does without a valid client certificate",
+            "give one with --cert and --cert-key; the node's log names the reason",
+        )),
         _ => None,
     }
 }

@@ -108,6 +108,26 @@ fn the_wrong_port_and_needless_tls_are_named() {
 }
 
 #[test]
+fn a_missing_client_certificate_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let made =
+        std::process::Command::new(BINARY).args(["cert", "create", "localhost", "--dir"]).arg(folder.path()).output();
+    assert!(made.unwrap().status.success());
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let settings = [
+        format!("tls.certificate={}", path("localhost.crt")),
+        format!("tls.key={}", path("localhost.key")),
+        format!("tls.authority={}", path("authority.crt")),
+        format!("tls.client_authority={}", path("client-authority.crt")),
+    ];
+    let fixture = Fixture::with(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>());
+    // The alert and the end of the connection race, and the advice must not depend on the winner.
+    for _ in 0..5 {
+        refused(&fixture.run(&["topic", "list", "--ca", &path("authority.crt")]), 4, &["--cert-key"]);
+    }
+}
+
+#[test]
 fn places_and_servers_go_by_the_names_that_people_know() {
     let fixture = Fixture::new();
     fixture.topic("t");
