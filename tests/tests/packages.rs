@@ -94,8 +94,11 @@ fn the_debian_package_gives_a_service_and_keeps_data_until_it_is_purged() {
     must(dpkg().arg("--install").arg(&file));
     first_message(&root.program(), &root.start_service());
 
-    // An upgrade keeps the settings and the data.
     let settings = root.path("/etc/highwater/node.toml");
+    let installed = std::fs::read_to_string(&settings).expect("a file of the package");
+    assert!(installed.contains("\ndir = \"/var/lib/highwater/data\"\n"), "the settings name the service's directory");
+
+    // An upgrade keeps the settings and the data.
     std::fs::write(&settings, "[topic]\ndefault_partitions = 3\n").expect("a file of the system");
     must(dpkg().arg("--install").arg(&file));
     assert_kept(&root, "3 partitions");

@@ -116,7 +116,7 @@ pub(super) async fn moves(admin: &Admin) -> Remaining {
     let moving = partitions.filter(|partition| !partition.target.is_empty()).count();
     let planned = admin.balance(true).await?.len();
     let is_done = moving + planned == 0;
-    Ok((!is_done).then(|| format!("{moving} partitions are moving, {planned} steps are planned")))
+    Ok((!is_done).then(|| format!("{} moving, {} planned", count(moving, "partition"), count(planned, "step"))))
 }
 
 /// Checks whether a partition has another leader than the node `to`.

@@ -52,14 +52,17 @@ pub(super) async fn run(args: BucketArgs, yes: bool, output: OutputArgs) -> Resu
     };
     let plan = if yes { options.restore().await? } else { options.plan().await? };
     output.print(&report(&plan, options.nodes))?;
+    // A node that starts with another directory forms an empty cluster.
+    let dir = std::path::absolute(&config.data.dir).unwrap_or_else(|_| config.data.dir.clone());
+    let dir = dir.display();
     if !yes {
-        return Err(CliError::NeedsYes(
-            "gives the bucket to a new cluster; the old one can never write to it again".to_owned(),
-        ));
+        return Err(CliError::NeedsYes(format!(
+            "gives the bucket to a new cluster in {dir}; the old one can never write to it again"
+        )));
     }
     remark(match options.nodes {
-        1 => "ready; start the node",
-        _ => "ready; start this node, and the others with empty data directories",
+        1 => format!("ready; start the node with the data directory {dir}"),
+        _ => format!("ready; start this node with the data directory {dir}, and the others with empty ones"),
     });
     Ok(())
 }
