@@ -46,9 +46,26 @@ impl LocalQueue {
         })
     }
 
-    /// Returns the parts of a range that every queue of the partition has finished.
-    pub(crate) fn finished_by_all(&self, range: OffsetRange) -> Vec<OffsetRange> {
-        self.with_image(|image| image.finished_by_all([range].into_iter().collect()).iter().collect())
+    /// Returns the parts of a range that every queue of the partition has finished, and for which none has an assignment.
+    /// An assignment outlasts a seek beyond its message, and can be forced for one that is acked. The records of the range
+    /// have no id below `first`.
+    pub(crate) async fn released_by_all(&self, range: OffsetRange, first: RecordId) -> Result<Vec<OffsetRange>> {
+        let mut released = self.with_image(|image| image.finished_by_all([range].into_iter().collect()));
+        for queue in self.siblings() {
+            let Some(OffsetRange { end, .. }) = released.last() else { break };
+            let assigned = queue.inspect(move |leases, _, context| {
+                let all = leases.assigned_in(first..=RecordId::MAX, None, context.now);
+                all.take_while(|it| it.offset < end).filter(|it| it.is_gone).map(|it| it.offset).collect::<Vec<_>>()
+            });
+            match assigned.await {
+                Ok(offsets) => {
+                    offsets.into_iter().for_each(|it| released.remove(OffsetRange::new(it, it.saturating_add(1))))
+                }
+                Err(error) if error.code == ErrorCode::UnknownGroup => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(released.iter().collect())
     }
 
     pub(crate) async fn assign(&self, command: Assignment) -> Result<Reassigned> {

@@ -67,7 +67,7 @@ impl Leader<'_> {
             *removal = if acks { Removal::Deleted } else { Removal::Missing };
             let Some(offset) = self.log().find(*id).await? else { continue };
             let range = OffsetRange::new(offset, offset.saturating_add(1));
-            if references == References::Respect && self.queue.finished_by_all(range).is_empty() {
+            if references == References::Respect && self.queue.released_by_all(range, *id).await?.is_empty() {
                 *removal = Removal::Referenced;
                 continue;
             }
@@ -145,7 +145,8 @@ pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
         return Ok(0);
     }
     if trim.references == References::Respect {
-        return erase_first(log, queue.finished_by_all(OffsetRange::new(all.start, end)), count).await;
+        let released = queue.released_by_all(OffsetRange::new(all.start, end), RecordId::MIN).await?;
+        return erase_first(log, released, count).await;
     }
     let below = match trim.keep {
         // Only a read finds the records between transactions.
