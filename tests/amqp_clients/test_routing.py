@@ -77,6 +77,31 @@ def test_a_delayed_exchange_holds_back_only_messages_with_a_delay(here, there, d
     assert time.monotonic() - sent > 0.29
 
 
+def test_a_delay_applies_only_behind_the_delayed_exchange(here, declare):
+    first, delayed = here.exchange("fanout"), here.exchange("x-delayed-message", {"x-delayed-type": "fanout"})
+    beside, behind = declare(), declare()
+    here.channel.exchange_bind(delayed, first)
+    here.channel.queue_bind(behind, delayed)
+    here.channel.queue_bind(beside, first)
+    here.send("", "tomorrow", exchange=first, headers={"x-delay": 86_400_000})
+    assert (texts(here.drain(beside)), here.drain(behind)) == (["tomorrow"], [])
+    with here.refused(406, "not empty"):
+        here.channel.queue_delete(behind, if_empty=True)
+
+
+def test_delayed_messages_count_against_a_size_limit_once_they_are_due(here, declare):
+    exchange, dead = here.exchange("x-delayed-message", {"x-delayed-type": "fanout"}), here.queue()
+    queue = declare(max_length_bytes=9, dead_letter_exchange="", dead_letter_routing_key=dead)
+    here.channel.queue_bind(queue, exchange)
+    here.send("", "tomorrow", "tomorrow", exchange=exchange, headers={"x-delay": 86_400_000})
+    here.send(queue, "one", "two")
+    assert texts(here.drain(queue)) == ["one", "two"]
+    letters = here.consume(dead)
+    here.send("", "early", "later", exchange=exchange, headers={"x-delay": 300})
+    assert texts(here.fill(letters, 1)) == ["early"]
+    assert texts(here.drain(queue)) == ["later"]
+
+
 def test_virtual_hosts_have_separate_queues(here, connect):
     vhost = unique()
     with pytest.raises(pika.exceptions.ProbableAccessDeniedError, match="530"):

@@ -59,7 +59,7 @@ pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::names::listing;
 pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
 pub(crate) use self::partitions::CALLS_MAX;
-pub(crate) use self::router::route_message;
+pub(crate) use self::router::{Delay, route_message};
 pub use self::settings::default_queue_settings;
 pub(crate) use self::setup::stuck_text;
 pub(crate) use self::watch::Watches;

@@ -13,7 +13,7 @@ use super::links::Links;
 use super::protocol::{Address, Answer, Call, Publication, Stamp, Stored, WhenFull};
 use super::series::Series;
 use super::{QueueStatus, Result};
-use crate::queues::route_message;
+use crate::queues::{Delay, route_message};
 use crate::topology::VirtualHost;
 use crate::{ApiError, Service};
 
@@ -36,8 +36,8 @@ impl VirtualHost {
         Box::pin(async move { self.delete(&mut self.new_links(), name, if_unused, if_empty).await })
     }
 
-    /// Checks and routes a message of the client. Returns where it goes, and its delay in milliseconds.
-    pub(super) fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, u64)> {
+    /// Checks and routes a message of the client. Returns where it goes, and its delay.
+    pub(super) fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, Delay)> {
         self.check_publish(&message.exchange, &message.routing_key, message.properties.headers.as_ref())?;
         let routed = route_message(&self.service.router.image(), &self.name, message, false)?;
         // The host of an earlier release would show them to consumers.
@@ -49,12 +49,12 @@ impl VirtualHost {
 
     /// Publishes a message without a channel, and returns the outcome at each queue or topic that it is routed to.
     pub(crate) async fn publish(&self, mut message: Message) -> Result<Vec<Stored>> {
-        let ((addresses, delay_ms), mut links) = (self.route_publication(&mut message)?, self.new_links());
+        let ((addresses, delay), mut links) = (self.route_publication(&mut message)?, self.new_links());
         self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
         let (message, count) = (Arc::new(message), addresses.len());
         let stamp = Stamp { id: (links.owner, 0), since: self.service.clock.now(), is_repeated: false };
         for (sequence, address) in (0..).zip(addresses) {
-            let (message, when_full) = (Arc::clone(&message), WhenFull::Refuse);
+            let (message, delay_ms, when_full) = (Arc::clone(&message), delay.ms_at(address), WhenFull::Refuse);
             links
                 .publish(address, Publication { sequence, message, delay_ms, is_dead_letter: false, stamp, when_full });
         }
@@ -131,7 +131,7 @@ impl VirtualHost {
             let status = self.status(links, &queue, false).await?;
             let obstacles = [
                 (if_unused && status.consumers > 0, Misuse::InUse(&queue)),
-                (if_empty && (status.ready > 0 || status.owes_dead_letters), Misuse::NotEmpty(&queue)),
+                (if_empty && (status.ready + status.delayed > 0 || status.owes_dead_letters), Misuse::NotEmpty(&queue)),
             ];
             if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
                 return Err(obstacle.into());

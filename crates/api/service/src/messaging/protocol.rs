@@ -243,12 +243,14 @@ pub struct QueueStatus {
     pub owes_dead_letters: bool,
     /// Dead letters that their target holds up. They also count as ready.
     pub stalled: u64,
+    /// Messages whose delay has not ended. They do not count as ready.
+    pub delayed: u64,
 }
 
 message! {
     QueueStatus {
         ready = 1, unacked = 2, dead = 3, consumers = 4, published = 5, delivered = 6, acked = 7, publish_rate = 8,
-        deliver_rate = 9, owes_dead_letters = 10, stalled = 11,
+        deliver_rate = 9, owes_dead_letters = 10, stalled = 11, delayed = 12,
     }
 }
 

@@ -23,7 +23,7 @@ use self::backlog::{Backlog, Letter, Source};
 pub(crate) use self::rule::Rule;
 pub(crate) use self::task::Movers;
 use super::local::from;
-use super::{Body, Download, LocalQueue, Pending, Records};
+use super::{Body, Delay, Download, LocalQueue, Pending, Records};
 use crate::Result;
 use crate::messaging::folded;
 use crate::messaging::protocol::{Address, Stamp};
@@ -163,7 +163,7 @@ impl Mover {
             let source = Source::Refused { message: Arc::clone(message), _permit: Arc::new(permit) };
             self.route(
                 Body::Memory(Arc::clone(message)),
-                Letter { source, attempts: 0, reason: DeathReason::MaxLength, stamp, delay_ms: 0 },
+                Letter { source, attempts: 0, reason: DeathReason::MaxLength, stamp, delay: Delay::default() },
             );
         }
     }
@@ -270,7 +270,7 @@ impl Mover {
     fn add(&mut self, &Death { offset, reason, attempts, at }: &Death, message: Option<Body>) -> usize {
         let sender = self.rule.sender() ^ at.as_ms().cast_unsigned();
         let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
-        let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay_ms: 0 };
+        let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay: Delay::default() };
         let (size, missing) = message.map(|message| (message.size(), self.route(message, letter))).unwrap_or_default();
         Arc::make_mut(&mut self.routed).insert(offset, Routed { at, missing_copies: missing.unwrap_or(0) });
         match missing {

@@ -4,17 +4,42 @@ use highwater_metadata::MetadataImage;
 use highwater_routing::extensions::delay_ms;
 use highwater_routing::message::Message;
 use highwater_routing::refusal::Refusal;
-use highwater_routing::topology::{Envelope, Home, QueueKind, Routed, Target};
+use highwater_routing::topology::{Envelope, Home, QueueKind, Target};
 use highwater_types::{TopicPartition, partitioner};
 
 use crate::messaging::protocol::Address;
 
-/// Returns each address once. Queues with a name that `excludes` holds for get no copy.
-pub(crate) fn route(
+/// How long the copies of a message wait in their queues.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Delay {
+    ms: u64,
+    /// The addresses that the message reaches without passing a delayed exchange, sorted.
+    exempt: Vec<Address>,
+}
+
+impl Delay {
+    pub(crate) fn ms_at(&self, address: Address) -> u64 {
+        if self.exempt.binary_search(&address).is_ok() { 0 } else { self.ms }
+    }
+}
+
+/// Returns where a message goes, and its delay. A dead letter skips the queues to which it would return in a cycle.
+pub(crate) fn route_message(
     image: &MetadataImage,
-    envelope: &Envelope<'_>,
-    excludes: impl Fn(&str) -> bool,
-) -> Result<(Vec<Address>, Routed), Refusal> {
+    vhost: &str,
+    message: &Message,
+    is_dead: bool,
+) -> Result<(Vec<Address>, Delay), Refusal> {
+    let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
+    let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
+    let routed = image.topology().route_by(&envelope)?;
+    let of =
+        |targets: &[Target]| addresses(image, envelope.key, targets, |queue| is_dead && message.would_cycle(queue));
+    Ok((of(&routed.targets), Delay { ms: delay_ms(&routed, message), exempt: of(&routed.undelayed) }))
+}
+
+/// Returns each address once, sorted. Queues with a name that `excludes` holds for get no copy.
+fn addresses(image: &MetadataImage, key: &str, targets: &[Target], excludes: impl Fn(&str) -> bool) -> Vec<Address> {
     let address_of = |target: &Target| {
         let topic = match target {
             Target::Queue(queue) if excludes(&queue.name) => return None,
@@ -24,26 +49,12 @@ pub(crate) fn route(
             },
             Target::Topic(name) => image.topic(name)?,
         };
-        let partition = partitioner::partition_of(envelope.key.as_bytes(), topic.partition_count());
+        let partition = partitioner::partition_of(key.as_bytes(), topic.partition_count());
         Some(Address::Partition { id: TopicPartition { topic: topic.id, partition } })
     };
-    let routed = image.topology().route_by(envelope)?;
-    let mut addresses: Vec<Address> = routed.targets.iter().filter_map(address_of).collect();
+    let mut addresses: Vec<Address> = targets.iter().filter_map(address_of).collect();
     // A topic may be bound both by itself and as a stream.
     addresses.sort_unstable();
     addresses.dedup();
-    Ok((addresses, routed))
-}
-
-/// Does the same for a message that names its exchange, and also returns its delay in milliseconds.
-pub(crate) fn route_message(
-    image: &MetadataImage,
-    vhost: &str,
-    message: &Message,
-    is_dead: bool,
-) -> Result<(Vec<Address>, u64), Refusal> {
-    let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
-    let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
-    let (addresses, routed) = route(image, &envelope, |queue| is_dead && message.would_cycle(queue))?;
-    Ok((addresses, delay_ms(&routed, message)))
+    addresses
 }

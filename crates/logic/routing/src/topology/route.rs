@@ -52,6 +52,8 @@ pub struct Routed {
     pub targets: Vec<Target>,
     /// Whether the message has passed an exchange of the type `x-delayed-message`.
     pub is_delayed: bool,
+    /// If it has, the targets that it also reaches without passing one.
+    pub undelayed: Vec<Target>,
 }
 
 /// Returns the routing key of a message, and the further ones in its headers `CC` and `BCC`.
@@ -95,10 +97,11 @@ impl Topology {
             first: exchange,
             seen: BTreeSet::new(),
             waiting: Vec::new(),
+            delayed: Vec::new(),
             routed: Routed::default(),
         };
         walk.pass(first, keys.clone(), envelope);
-        while let Some(source) = walk.waiting.pop() {
+        while let Some(source) = walk.waiting.pop().or_else(|| walk.delayed.pop()) {
             walk.pass(source, keys.clone(), envelope);
         }
         let mut routed = walk.routed;
@@ -115,6 +118,8 @@ struct Walk<'a> {
     first: &'a str,
     seen: BTreeSet<&'a str>,
     waiting: Vec<&'a Source>,
+    /// Delayed exchanges are passed last, so that the targets before the first of them are those without a delay.
+    delayed: Vec<&'a Source>,
     routed: Routed,
 }
 
@@ -125,7 +130,9 @@ impl<'a> Walk<'a> {
         if exchange.name.is_empty() {
             return keys.for_each(|name| self.reach_queue(name));
         }
-        self.routed.is_delayed |= exchange.is_delayed;
+        if exchange.is_delayed && !self.routed.is_delayed {
+            (self.routed.is_delayed, self.routed.undelayed) = (true, self.routed.targets.clone());
+        }
         let mut nodes = match exchange.kind {
             ExchangeKind::Direct => keys.filter_map(|key| trie.exact(key)).collect(),
             ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
@@ -172,8 +179,12 @@ impl<'a> Walk<'a> {
     }
 
     fn reach_exchange(&mut self, name: &'a str) {
-        if name != self.first && self.seen.insert(name) {
-            self.waiting.extend(self.vhost.source(name));
+        if name != self.first
+            && self.seen.insert(name)
+            && let Some(source) = self.vhost.source(name)
+        {
+            let later = if source.exchange.is_delayed { &mut self.delayed } else { &mut self.waiting };
+            later.push(source);
         }
     }
 }

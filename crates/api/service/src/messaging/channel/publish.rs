@@ -15,6 +15,7 @@ use crate::Budget;
 use crate::management::IMPERSONATOR;
 use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp, WhenFull};
+use crate::queues::Delay;
 
 /// The request of [`Channel::publish`].
 #[derive(Debug)]
@@ -32,7 +33,7 @@ pub struct Publish {
 pub(super) struct Outgoing {
     pub(super) publish: Publish,
     addresses: Vec<Address>,
-    delay_ms: u64,
+    delay: Delay,
 }
 
 impl Outgoing {
@@ -83,10 +84,10 @@ impl Channel {
             && let Some(address) = replies::address_of(&message.routing_key)
         {
             vhost.check_publish("", &message.routing_key, None)?;
-            return Ok(Outgoing { publish, addresses: vec![address], delay_ms: 0 });
+            return Ok(Outgoing { publish, addresses: vec![address], delay: Delay::default() });
         }
-        let (addresses, delay_ms) = vhost.route_publication(message)?;
-        Ok(Outgoing { publish, addresses, delay_ms })
+        let (addresses, delay) = vhost.route_publication(message)?;
+        Ok(Outgoing { publish, addresses, delay })
     }
 
     fn check_user_id(&self, message: &Message) -> Result<()> {
@@ -100,7 +101,7 @@ impl Channel {
         }
     }
 
-    pub(super) fn send(&mut self, Outgoing { publish, addresses, delay_ms }: Outgoing) {
+    pub(super) fn send(&mut self, Outgoing { publish, addresses, delay }: Outgoing) {
         let (sequence, mut message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
         if addresses.is_empty() && publish.is_mandatory {
             message.hide_keys();
@@ -114,7 +115,7 @@ impl Channel {
                 Publication {
                     sequence,
                     message: Arc::clone(&message),
-                    delay_ms,
+                    delay_ms: delay.ms_at(address),
                     is_dead_letter: false,
                     stamp,
                     when_full,

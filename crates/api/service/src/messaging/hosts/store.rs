@@ -9,7 +9,7 @@ use std::task::{self, Poll};
 
 use highwater_groups::queue::Terms;
 use highwater_routing::topology::{Home, Queue};
-use highwater_types::Offset;
+use highwater_types::{Offset, Timestamp};
 use tokio::time::Instant;
 
 use self::log::LogStore;
@@ -183,6 +183,7 @@ impl Store {
             ready: (stats.ready + stats.blocked + stats.resting) as u64 + stats.unseen,
             unacked: stats.leased as u64,
             dead: stats.dead as u64,
+            delayed: stats.delayed as u64,
             published,
             delivered: stats.acked + stats.leased as u64,
             acked: stats.acked,
@@ -190,8 +191,11 @@ impl Store {
         })
     }
 
-    /// Returns the size of a message's body; `None` if the offset has none any more. Does not wait for the bucket.
-    pub(super) async fn body_bytes(&mut self, offset: Offset) -> Result<Option<u64>> {
-        Ok(self.records.read(&self.queue, offset, &[]).await?.map(|body| body.into_message("").body.len() as u64))
+    /// Returns the size of a message's body and the end of its delay; `None` if the offset has no message any more. Does
+    /// not wait for the bucket.
+    pub(super) async fn size_and_delay(&mut self, offset: Offset) -> Result<Option<(u64, Option<Timestamp>)>> {
+        let Some(body) = self.records.read(&self.queue, offset, &[]).await? else { return Ok(None) };
+        let deliver_at = self.queue.deliver_at(offset, &body);
+        Ok(Some((body.into_message("").body.len() as u64, deliver_at)))
     }
 }

@@ -1,10 +1,11 @@
 //! What can be read from a queue without changing it.
 
+use highwater_broker::queues::message_of;
 use highwater_groups::queue::{Context, LeaseTable, Queue, QueueConfig, Stats};
-use highwater_types::{Holes, Offset, OffsetRange};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use tokio::time::Instant;
 
-use super::{LocalQueue, Medium};
+use super::{Body, LocalQueue, Medium};
 use crate::Result;
 
 impl LocalQueue {
@@ -78,6 +79,15 @@ impl LocalQueue {
         match &self.medium {
             Medium::Log(partition) => partition.queues().is_open(&self.group, offset),
             Medium::Memory(memory) => memory.lock().message(offset).is_some(),
+        }
+    }
+
+    /// Returns the end of a message's delay, if it has one.
+    pub(crate) fn deliver_at(&self, offset: Offset, body: &Body) -> Option<Timestamp> {
+        match (body, &self.medium) {
+            (Body::Record(record), _) => message_of(record).deliver_at,
+            (Body::Memory(_), Medium::Memory(memory)) => memory.lock().deliver_at(offset),
+            (Body::Memory(_), Medium::Log(_)) => None,
         }
     }
 

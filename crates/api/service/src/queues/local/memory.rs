@@ -14,7 +14,7 @@ use highwater_groups::queue::{
 use highwater_routing::message::Message;
 use highwater_runtime::admission::BytePermit;
 use highwater_runtime::clock::Clock;
-use highwater_types::Offset;
+use highwater_types::{Offset, Timestamp};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::{LocalQueue, Medium};
@@ -90,6 +90,10 @@ impl Memory {
 
     pub(super) fn message(&self, offset: Offset) -> Option<Arc<Message>> {
         self.messages.get(&offset).map(|kept| Arc::clone(&kept.message))
+    }
+
+    pub(super) fn deliver_at(&self, offset: Offset) -> Option<Timestamp> {
+        self.messages.get(&offset)?.head.deliver_at
     }
 
     pub(crate) fn scan(&mut self) -> Result<()> {

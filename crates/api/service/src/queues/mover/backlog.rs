@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::{MOVED_MAX, Rule, death_of};
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Stamp, Stored};
-use crate::queues::{Body, LocalQueue, Records};
+use crate::queues::{Body, Delay, LocalQueue, Records};
 use crate::{Result, Service};
 
 const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
@@ -30,7 +30,7 @@ pub(super) struct Letter {
     pub(super) reason: DeathReason,
     pub(super) attempts: u32,
     pub(super) stamp: Stamp,
-    pub(super) delay_ms: u64,
+    pub(super) delay: Delay,
 }
 
 #[derive(Clone)]

@@ -47,9 +47,9 @@ impl Rule {
         match self {
             Self::Exchange(queue) if queue.options.dead_letter_exchange.is_none() => Vec::new(),
             Self::Exchange(queue) => {
-                let (addresses, delay_ms) =
+                let (addresses, delay) =
                     route_message(image, &queue.vhost, &copy_of(queue, letter, body), true).unwrap_or_default();
-                letter.delay_ms = delay_ms;
+                letter.delay = delay;
                 addresses
             }
             Self::Queue { target, .. } => target.iter().map(|it| Address::Partition { id: partition_of(it) }).collect(),
@@ -71,8 +71,8 @@ impl Rule {
                     // Otherwise a client could write to a full disk through a queue in memory, or one that refuses.
                     let frees_disk = queue.topic().is_some() && matches!(letter.source, Source::Stored(_));
                     let when_full = if frees_disk { WhenFull::Overdraw } else { WhenFull::Refuse };
-                    let (message, Letter { delay_ms, stamp, .. }) = (Arc::new(copy_of(&queue, &letter, body)), letter);
-                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp, when_full }
+                    let (message, delay_ms) = (Arc::new(copy_of(&queue, &letter, body)), letter.delay.ms_at(address));
+                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp: letter.stamp, when_full }
                 };
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
             }

@@ -44,11 +44,11 @@ impl QueueHost<'_> {
     async fn length(&mut self) -> Result<Length> {
         self.store.until_confirmed(self.links).await?;
         self.flush_settlements(true).await?;
-        let mut length = self.sizes.measure(&mut self.store).await?;
+        let mut length = self.sizes.measure(&mut self.store, self.service.clock.now()).await?;
         self.store.news.may_have_ready |= length.messages > 0;
         while self.room() > 0 {
             self.deliver().await?;
-            length = self.sizes.measure(&mut self.store).await?;
+            length = self.sizes.measure(&mut self.store, self.service.clock.now()).await?;
         }
         Ok(length)
     }
