@@ -163,7 +163,7 @@ impl Disk for OsDisk {
             // From now on no failed write-back of this filesystem is missed, see `filesystems`.
             self.filesystem(dir)?;
         }
-        Ok(Box::new(OsLock { _file: file }))
+        Ok(Box::new(OsLock { file }))
     }
 
     #[cfg(target_os = "linux")]
@@ -327,10 +327,17 @@ impl DiskFile for OsFile {
 /// The lock lives as long as the open file; the kernel releases it when the process dies for any reason.
 #[derive(Debug)]
 struct OsLock {
-    _file: File,
+    file: File,
 }
 
 impl DiskLock for OsLock {}
+
+impl Drop for OsLock {
+    fn drop(&mut self) {
+        // A child process that another thread is starting shares the open file until its `exec`, and would keep the lock.
+        let _closed_anyway = rustix::fs::flock(&self.file, FlockOperation::Unlock);
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -349,6 +356,17 @@ mod tests {
         fs::set_permissions(data.join("logs"), Permissions::from_mode(0o755)).unwrap();
         drop(open());
         assert_eq!(mode(&data.join("logs")), 0o750);
+    }
+
+    #[test]
+    fn a_lock_ends_although_its_file_is_shared() {
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("lock");
+        let file = File::create(&path).unwrap();
+        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
+        let _of_a_child = file.try_clone().unwrap();
+        drop(OsLock { file });
+        OsDisk::new().lock(&path).unwrap();
     }
 
     #[test]
