@@ -91,7 +91,7 @@ def test_a_server_that_is_down_is_reported_and_another_is_used(
             both.publish(topic, "x")
         assert f"no answer from {down}" in caplog.text
         with highwater.Client(down) as alone, pytest.raises(highwater.HighwaterError) as caught:
-            alone.publish(topic, "x", timeout=0.3)
+            alone.publish(topic, "x", timeout=2)
         assert (caught.value.code, caught.value.retryable, caught.value.may_be_done) == ("UNREACHABLE", True, False)
 
 

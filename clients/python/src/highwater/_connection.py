@@ -35,6 +35,7 @@ _OPTIONS = (
     ("grpc.max_reconnect_backoff_ms", 1_000),
 )
 _ATTEMPT_SECONDS = 10.0  # how long one node may take for an answer before another is asked
+_ATTEMPT_SECONDS_MIN = 0.25  # a repetition with less time would time out, and leave the outcome unknown
 
 A = TypeVar("A", bound=Message)
 _encode = operator.methodcaller("SerializeToString")
@@ -97,6 +98,7 @@ class Connection:
     async def call(self, kind: type[A], request: Message, *, seconds: float = 30, may_repeat: bool = True) -> A:
         """Send a request until it is answered, for at most this time. Without `may_repeat` it is never done twice."""
         until, pauses, may_be_done = time.monotonic() + seconds, _pauses(), False
+        last_start = until - min(_ATTEMPT_SECONDS_MIN, seconds / 4)
         while True:
             server, timeout = self._servers[0], max(0.001, min(_ATTEMPT_SECONDS, until - time.monotonic()))
             call = self._channel(server).unary_unary(_METHODS[kind], _encode, kind.FromString)
@@ -110,9 +112,12 @@ class Connection:
             # A later refusal does not undo what an earlier attempt may have done.
             error.may_be_done = may_be_done = may_be_done or error.may_be_done
             pause = next(pauses)
-            if not error.retryable or (error.may_be_done and not may_repeat) or time.monotonic() + pause >= until:
+            if not error.retryable or (error.may_be_done and not may_repeat) or time.monotonic() + pause >= last_start:
                 raise error
             await asyncio.sleep(pause)
+            # A busy event loop can oversleep.
+            if time.monotonic() >= last_start:
+                raise error
 
     async def stream(
         self, kind: type[A], requests: Callable[[], AsyncIterator[Message]]
