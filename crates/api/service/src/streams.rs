@@ -37,7 +37,8 @@ pub(crate) use self::calls::{StreamCall, StreamReply};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
 pub(crate) use self::leader::{answer, keep_last_id};
-use self::other_topics::{Ids, no_stream, partition_named};
+pub(crate) use self::other_topics::Ids;
+use self::other_topics::{no_stream, partition_named};
 use crate::queues::{Call, Declared, Worker};
 use crate::{ApiError, Result, Service};
 

@@ -48,7 +48,7 @@ pub(crate) async fn answer(
     if call.only_reads() {
         queue.confirm_leader().await?;
     }
-    Ok(StreamReply { ids: leader.log().1, ..leader.answer(call).await? })
+    Ok(StreamReply { ids: leader.log().ids, ..leader.answer(call).await? })
 }
 
 impl Leader<'_> {
@@ -98,7 +98,7 @@ impl Leader<'_> {
     }
 
     fn log(&self) -> Log<'_> {
-        Log(&self.replica.handle, Ids::of_topic(&self.replica.topic))
+        Log { partition: &self.replica.handle, ids: Ids::of_topic(&self.replica.topic) }
     }
 
     async fn add(&self, additions: &Arc<Additions>) -> Result<StreamReply> {
@@ -129,10 +129,10 @@ impl Leader<'_> {
         let summary = Summary {
             last_id: log.last_id(false).await?,
             length: log.length(),
-            deleted_id: log.0.erased().deleted_id(),
+            deleted_id: log.partition.erased().deleted_id(),
             entries_added: log.entries_added(),
             groups: self.queue.siblings().len(),
-            expires_at: expiry::time_in(&log.0.notes()),
+            expires_at: expiry::time_in(&log.partition.notes()),
             at: self.service.clock.now(),
         };
         Ok(StreamReply { summary: Some(summary), records, ..StreamReply::default() })

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use highwater_metadata::Topic;
 use highwater_proto::v1;
+use highwater_types::batch::Record;
 use highwater_types::record_id::ID_HEADER;
 use highwater_types::{ErrorCode, FeatureLevel, Offset, RecordId, Timestamp, TopicName, codes};
 
@@ -17,7 +18,7 @@ const PREFIX: &str = "highwater:";
 
 /// How the records of a topic get their ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Ids {
+pub(crate) enum Ids {
     /// See [`RecordId::of`].
     #[default]
     OfStream,
@@ -28,7 +29,7 @@ pub(super) enum Ids {
 codes! { Ids { OfStream = 0, OfOffsets = 1 } }
 
 impl Ids {
-    pub(super) fn of_topic(topic: &Topic) -> Self {
+    pub(crate) fn of_topic(topic: &Topic) -> Self {
         if topic.settings.stream_name().is_some() { Self::OfStream } else { Self::OfOffsets }
     }
 
@@ -40,6 +41,13 @@ impl Ids {
         let header = record.headers.iter().find(|header| header.name == ID_HEADER);
         let at = Timestamp::from_ms(record.timestamp_ms.unwrap_or(0));
         RecordId::of(offset, at, header.and_then(|header| header.value.as_deref()))
+    }
+
+    pub(crate) fn of_stored(self, record: &Record) -> RecordId {
+        match self {
+            Self::OfStream => RecordId::of_record(record),
+            Self::OfOffsets => id_at(record.offset),
+        }
     }
 }
 

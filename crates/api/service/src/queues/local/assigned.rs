@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::{
-    Answer, Assigned, Assignee, Assignment, Command, Mark, Queue, QueueConfig, QueuesImage, Reassigned, Stats, WorkerId,
+    Answer, Assigned, Assignee, Assignment, Command, Mark, Queue, QueueConfig, QueuesImage, RangeSet, Reassigned,
+    Stats, WorkerId,
 };
 use highwater_types::{ErrorCode, Offset, OffsetRange, RecordId};
 
@@ -46,11 +47,11 @@ impl LocalQueue {
         })
     }
 
-    /// Returns the parts of a range that every queue of the partition has finished, and for which none has an assignment.
-    /// An assignment outlasts a seek beyond its message, and can be forced for one that is acked. The records of the range
+    /// Returns those of some offsets that every queue of the partition has finished, and for which none has an assignment.
+    /// An assignment outlasts a seek beyond its message, and can be forced for one that is acked. The records at the offsets
     /// have no id below `first`.
-    pub(crate) async fn released_by_all(&self, range: OffsetRange, first: RecordId) -> Result<Vec<OffsetRange>> {
-        let mut released = self.with_image(|image| image.finished_by_all([range].into_iter().collect()));
+    pub(crate) async fn released_by_all(&self, offsets: RangeSet, first: RecordId) -> Result<RangeSet> {
+        let mut released = self.with_image(|image| image.finished_by_all(offsets));
         for queue in self.siblings() {
             let Some(OffsetRange { end, .. }) = released.last() else { break };
             let assigned = queue.inspect(move |leases, _, context| {
@@ -65,7 +66,7 @@ impl LocalQueue {
                 Err(error) => return Err(error),
             }
         }
-        Ok(released.iter().collect())
+        Ok(released)
     }
 
     pub(crate) async fn assign(&self, command: Assignment) -> Result<Reassigned> {

@@ -203,7 +203,7 @@ impl Appender {
         let (log, LastId { id, entries_added, deleted_id }) = (Log::of_stream(&replica.handle), wanted);
         let last = self.read_end(replica).await?;
         let refusals = [
-            (id < log.0.erased().deleted_id(), Refused::BelowDeleted),
+            (id < log.partition.erased().deleted_id(), Refused::BelowDeleted),
             (id < last, Refused::NotAbove),
             (entries_added.is_some_and(|added| added < log.length()), Refused::BelowLength),
         ];
@@ -213,8 +213,10 @@ impl Appender {
         self.known = None;
         erase(log, Erasure { last_id: id, deleted_id, ..Erasure::default() }).await?;
         if let Some(added) = entries_added {
-            let difference = Bytes::copy_from_slice(&added.wrapping_sub(log.0.written_count()).to_be_bytes());
-            log.0.write_notes(Vec::new(), vec![(Bytes::from_static(ADDED_NOTE), Some(difference))], false).await?;
+            let difference = Bytes::copy_from_slice(&added.wrapping_sub(log.partition.written_count()).to_be_bytes());
+            log.partition
+                .write_notes(Vec::new(), vec![(Bytes::from_static(ADDED_NOTE), Some(difference))], false)
+                .await?;
         }
         Ok(None)
     }

@@ -3,7 +3,7 @@
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::erased::Erasure;
-use highwater_groups::queue::{Assignment, limits};
+use highwater_groups::queue::{Assignment, RangeSet, limits};
 use highwater_types::{ErrorCode, Offset, OffsetRange, RecordId};
 
 use super::{Leader, Log};
@@ -41,7 +41,7 @@ impl Leader<'_> {
     /// Fails if an id may be that of an entry behind an open transaction, which would otherwise look missing and then appear.
     async fn check_visible(&self, ids: &[RecordId]) -> Result<()> {
         let log = self.log();
-        if log.0.watermarks().committed <= log.0.last_stable() {
+        if log.partition.watermarks().committed <= log.partition.last_stable() {
             return Ok(());
         }
         let (visible, last) = (log.last_id(false).await?, log.last_id(true).await?);
@@ -58,21 +58,28 @@ impl Leader<'_> {
         references: References,
         acks: bool,
     ) -> Result<Vec<Removal>> {
-        let (mut removals, mut erasure, mut places) =
-            (vec![Removal::Missing; ids.len()], Erasure::default(), Vec::new());
+        let (mut removals, mut found) = (vec![Removal::Missing; ids.len()], Vec::new());
         let wanted =
             ids.iter().zip(&mut removals).zip(are_wanted).filter_map(|(pair, is_wanted)| is_wanted.then_some(pair));
         for (id, removal) in wanted.collect::<Vec<_>>() {
             // The client has had the message, so it is deleted now even if it was before.
             *removal = if acks { Removal::Deleted } else { Removal::Missing };
             let Some(offset) = self.log().find(*id).await? else { continue };
-            let range = OffsetRange::new(offset, offset.saturating_add(1));
-            if references == References::Respect && self.queue.released_by_all(range, *id).await?.is_empty() {
+            found.push((*id, OffsetRange::new(offset, offset.saturating_add(1)), removal));
+        }
+        let mut released: RangeSet = found.iter().map(|(_, range, _)| *range).collect();
+        if references == References::Respect {
+            let first = found.iter().map(|(id, ..)| *id).min().unwrap_or_default();
+            released = self.queue.released_by_all(released, first).await?;
+        }
+        let (mut erasure, mut places) = (Erasure::default(), Vec::new());
+        for (id, range, removal) in found {
+            if !released.overlaps(range) {
                 *removal = Removal::Referenced;
                 continue;
             }
             erasure.ranges.push(range);
-            erasure.deleted_id = erasure.deleted_id.max(*id);
+            erasure.deleted_id = erasure.deleted_id.max(id);
             places.push(removal);
         }
         if !places.is_empty() {
@@ -94,7 +101,7 @@ impl Leader<'_> {
 
 /// Returns the numbers of records that were erased at the start, and in each range.
 pub(in crate::streams) async fn erase(log: Log<'_>, erasure: Erasure) -> Result<(u64, Vec<u64>)> {
-    let Amended::Erased { trimmed, counts } = log.0.erase(erasure).await? else {
+    let Amended::Erased { trimmed, counts } = log.partition.erase(erasure).await? else {
         let max = limits::ERASED_RANGES_MAX;
         let text = format!("the stream has deleted entries in {max} places; trim it, or delete its oldest entries");
         return Err(ApiError::new(ErrorCode::InvalidRequest, text));
@@ -113,7 +120,10 @@ pub(super) async fn trim_after_add(service: &Service, replica: &LocalReplica, tr
     if trim.lazy_max.is_none() {
         return self::trim(replica, trim).await.map(drop);
     }
-    let is_due = !matches!(trim.keep, Keep::Last { count } if Log::of_stream(&replica.handle).length() < count.saturating_add(LAZY_STEP));
+    let is_due = match trim.keep {
+        Keep::Last { count } => Log::of_stream(&replica.handle).length() >= count.saturating_add(LAZY_STEP),
+        Keep::From { .. } => true,
+    };
     if is_due && service.appenders.begin_trim(replica.topic.id, trim) {
         let (replica, node) = (replica.clone(), service.as_node());
         service.shutdown.spawn_background(async move {
@@ -145,21 +155,23 @@ pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
         return Ok(0);
     }
     if trim.references == References::Respect {
-        let released = queue.released_by_all(OffsetRange::new(all.start, end), RecordId::MIN).await?;
-        return erase_first(log, released, count).await;
+        let offsets = [OffsetRange::new(all.start, end)].into_iter().collect();
+        return erase_first(log, &queue.released_by_all(offsets, RecordId::MIN).await?, count).await;
     }
     let below = match trim.keep {
         // Only a read finds the records between transactions.
         Keep::Last { count: kept }
-            if count == excess && !log.0.unerased_holes().is_empty() && log.0.erased().ranges().is_empty() =>
+            if count == excess
+                && !log.partition.unerased_holes().is_empty()
+                && log.partition.erased().ranges().is_empty() =>
         {
-            log.0.shift(all.end, 0_i64.saturating_sub_unsigned(kept), false).await?
+            log.partition.shift(all.end, 0_i64.saturating_sub_unsigned(kept), false).await?
         }
         _ => after_first(log, OffsetRange::new(all.start, end), count),
     };
     let last_id =
         if kept_count(log, OffsetRange::new(below, all.end)) == 0 { log.last_id(false).await? } else { RecordId::MIN };
-    let earlier = (trim.references == References::End).then(|| log.0.erased());
+    let earlier = (trim.references == References::End).then(|| log.partition.erased());
     let (trimmed, _) = erase(log, Erasure { below, last_id, ..Erasure::default() }).await?;
     if let Some(erased) = earlier {
         queue.assign_in_all(Assignment::ForgetBelow { offset: below, erased }).await?;
@@ -168,9 +180,9 @@ pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
 }
 
 /// Erases the first `count` entries in some ranges, and returns how many there were.
-async fn erase_first(log: Log<'_>, candidates: Vec<OffsetRange>, mut count: u64) -> Result<u64> {
-    let (mut ranges, holes, mut erased) = (Vec::new(), log.0.unerased_holes(), 0);
-    for range in candidates {
+async fn erase_first(log: Log<'_>, candidates: &RangeSet, mut count: u64) -> Result<u64> {
+    let (mut ranges, holes, mut erased) = (Vec::new(), log.partition.unerased_holes(), 0);
+    for range in candidates.iter() {
         let taken = kept_count(log, range).min(count);
         let (mut start, end) = (range.start, after_first(log, range, taken));
         for empty in holes.within(OffsetRange::new(start, end)).empty_ranges().chain([OffsetRange::new(end, end)]) {
@@ -187,12 +199,12 @@ async fn erase_first(log: Log<'_>, candidates: Vec<OffsetRange>, mut count: u64)
 }
 
 fn kept_count(log: Log<'_>, range: OffsetRange) -> u64 {
-    log.0.erased().kept_count(range, &log.0.unerased_holes())
+    log.partition.erased().kept_count(range, &log.partition.unerased_holes())
 }
 
 /// Returns the offset behind the first `count` entries of a range.
 fn after_first(log: Log<'_>, range: OffsetRange, mut count: u64) -> Offset {
-    let (erased, holes) = (log.0.erased(), log.0.unerased_holes());
+    let (erased, holes) = (log.partition.erased(), log.partition.unerased_holes());
     let mut end = range.start;
     for part in erased.ranges().missing(OffsetRange::new(range.start.max(erased.below()), range.end)) {
         if count == 0 {

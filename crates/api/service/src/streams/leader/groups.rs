@@ -63,7 +63,7 @@ impl Leader<'_> {
     }
 
     pub(super) async fn take(&self, mut take: Take) -> Result<StreamReply> {
-        let (mark, ids, mut messages) = (self.queue.mark(), self.log().1, Vec::new());
+        let (mark, ids, mut messages) = (self.queue.mark(), self.log().ids, Vec::new());
         // A group may have been placed ahead of entries that were added afterwards.
         let is_passed =
             |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && ids.of(record) <= mark.id;
@@ -242,7 +242,7 @@ impl Leader<'_> {
         let last = match seen.last {
             None if has_read => match self.log().before(View::Committed, seen.next, 1).await?.first() {
                 None if seen.next >= self.log().offsets().end => Some(self.log().last_id(false).await?),
-                record => record.map(|record| self.log().1.of(record)),
+                record => record.map(|record| self.log().ids.of(record)),
             },
             last => last,
         };

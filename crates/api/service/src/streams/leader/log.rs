@@ -27,55 +27,62 @@ pub(in crate::streams) const ADDED_NOTE: &[u8] = b"a";
 const LAST_NOTE: &[u8] = b"i";
 
 #[derive(Clone, Copy)]
-pub(in crate::streams) struct Log<'a>(pub(in crate::streams) &'a PartitionHandle, pub(super) Ids);
+pub(in crate::streams) struct Log<'a> {
+    pub(in crate::streams) partition: &'a PartitionHandle,
+    pub(super) ids: Ids,
+}
 
 impl<'a> Log<'a> {
     pub(in crate::streams) const fn of_stream(partition: &'a PartitionHandle) -> Self {
-        Self(partition, Ids::OfStream)
+        Self { partition, ids: Ids::OfStream }
     }
 
     /// Returns the offsets that readers see.
     pub(super) fn offsets(self) -> OffsetRange {
-        OffsetRange::new(self.0.watermarks().log_start, self.0.last_stable())
+        OffsetRange::new(self.partition.watermarks().log_start, self.partition.last_stable())
     }
 
     pub(in crate::streams) fn length(self) -> u64 {
-        self.0.erased().kept_count(self.offsets(), &self.0.unerased_holes())
+        self.partition.erased().kept_count(self.offsets(), &self.partition.unerased_holes())
     }
 
     pub(in crate::streams) fn entries_added(self) -> u64 {
-        let stated = self.0.notes().get(ADDED_NOTE).and_then(|note| note.first_chunk().copied());
-        self.0.written_count().wrapping_add(stated.map_or(0, u64::from_be_bytes))
+        let stated = self.partition.notes().get(ADDED_NOTE).and_then(|note| note.first_chunk().copied());
+        self.partition.written_count().wrapping_add(stated.map_or(0, u64::from_be_bytes))
     }
 
     /// Returns the highest id that the stream has had, with `is_uncommitted` also in open and aborted transactions.
     pub(in crate::streams) async fn last_id(self, is_uncommitted: bool) -> Result<RecordId> {
         let (view, end) = match is_uncommitted {
-            true => (View::Records, self.0.watermarks().committed),
-            false => (View::Committed, self.0.last_stable()),
+            true => (View::Records, self.partition.watermarks().committed),
+            false => (View::Committed, self.partition.last_stable()),
         };
-        if self.1 == Ids::OfOffsets {
+        if self.ids == Ids::OfOffsets {
             return Ok(if end == Offset::ZERO { RecordId::MIN } else { id_at(end.saturating_sub(1)) });
         }
         let (noted_end, noted_id) = self.noted().filter(|(at, _)| is_uncommitted || *at <= end).unwrap_or_default();
         let last = if noted_end == end { Vec::new() } else { self.before(view, end, 1).await? };
         // Afterwards, because that record may be erased in the meantime.
-        Ok(last.first().map_or(RecordId::MIN, |record| self.1.of(record)).max(noted_id).max(self.0.erased().last_id()))
+        Ok(last
+            .first()
+            .map_or(RecordId::MIN, |record| self.ids.of(record))
+            .max(noted_id)
+            .max(self.partition.erased().last_id()))
     }
 
     /// Records the last id, so that an addition need not read it from the bucket, and a restore without the records knows it.
     pub(super) async fn note_last_id(self) -> Result<()> {
-        let end = self.0.watermarks().committed;
+        let end = self.partition.watermarks().committed;
         if self.noted().unwrap_or_default().0 != end {
             let RecordId { ms, sequence } = self.last_id(true).await?;
             let note = Bytes::from([end.get(), ms, sequence].map(u64::to_be_bytes).concat());
-            self.0.write_notes(Vec::new(), vec![(Bytes::from_static(LAST_NOTE), Some(note))], false).await?;
+            self.partition.write_notes(Vec::new(), vec![(Bytes::from_static(LAST_NOTE), Some(note))], false).await?;
         }
         Ok(())
     }
 
     fn noted(self) -> Option<(Offset, RecordId)> {
-        let mut note = self.0.notes().get(LAST_NOTE)?.clone();
+        let mut note = self.partition.notes().get(LAST_NOTE)?.clone();
         let mut next = || note.try_get_u64().ok();
         Some((Offset::new(next()?)?, RecordId { ms: next()?, sequence: next()? }))
     }
@@ -87,7 +94,7 @@ impl<'a> Log<'a> {
         found
             .unwrap_or_default()
             .first()
-            .map_or(Added::Refused(Refused::Forgotten), |record| Added::Stored(self.1.of(record)))
+            .map_or(Added::Refused(Refused::Forgotten), |record| Added::Stored(self.ids.of(record)))
     }
 
     /// Returns the first records of a span, and whether more may follow that did not fit.
@@ -97,14 +104,14 @@ impl<'a> Log<'a> {
         }
         let mut records = match (span.is_reversed, span.last.next()) {
             (true, Some(next)) => self.before(View::Committed, self.seek(next).await?, span.max).await?,
-            (true, None) => self.before(View::Committed, self.0.last_stable(), span.max).await?,
+            (true, None) => self.before(View::Committed, self.partition.last_stable(), span.max).await?,
             (false, _) => {
-                let offsets = OffsetRange::new(self.seek(span.first).await?, self.0.last_stable());
+                let offsets = OffsetRange::new(self.seek(span.first).await?, self.partition.last_stable());
                 self.within(View::Committed, offsets, span.max, span.last).await?
             }
         };
         let (found, is_full) = (records.len(), records.iter().map(bytes_at_most).sum::<usize>() >= PAGE_BYTES);
-        records.truncate(records.partition_point(|record| (span.first..=span.last).contains(&self.1.of(record))));
+        records.truncate(records.partition_point(|record| (span.first..=span.last).contains(&self.ids.of(record))));
         let has_more = is_full && records.len() == found;
         Ok((records, has_more))
     }
@@ -112,9 +119,11 @@ impl<'a> Log<'a> {
     /// Returns the first records in a range, until there are `max`, or a page is full, or one has reached the id `last`.
     async fn within(self, view: View, mut offsets: OffsetRange, max: usize, last: RecordId) -> Result<Vec<v1::Record>> {
         let (mut records, mut bytes) = (Vec::new(), 0);
-        while records.len() < max && bytes < PAGE_BYTES && records.last().is_none_or(|record| self.1.of(record) < last)
+        while records.len() < max
+            && bytes < PAGE_BYTES
+            && records.last().is_none_or(|record| self.ids.of(record) < last)
         {
-            offsets.start = self.0.erased().first_kept(offsets.start);
+            offsets.start = self.partition.erased().first_kept(offsets.start);
             if offsets.start >= offsets.end {
                 break;
             }
@@ -124,7 +133,7 @@ impl<'a> Log<'a> {
             let bytes_max = (wanted - 1).saturating_mul(RECORD_BYTES_ASSUMED).clamp(1, PAGE_BYTES / 4);
             let request =
                 ReadFrom { from: offsets.start, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: false };
-            let read = match self.0.read_now(view, request).await {
+            let read = match self.partition.read_now(view, request).await {
                 Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > offsets.start => {
                     offsets.start = valid.start;
                     continue;
@@ -145,8 +154,9 @@ impl<'a> Log<'a> {
     pub(super) async fn before(self, view: View, mut end: Offset, max: usize) -> Result<Vec<v1::Record>> {
         let (mut records, mut bytes, mut step) = (Vec::new(), 0, 1_u64);
         while records.len() < max && bytes < PAGE_BYTES {
-            let erased = self.0.erased().ranges().range_of(end.saturating_sub(1));
-            let (log_start, kept_end) = (self.0.watermarks().log_start, erased.map_or(end, |range| range.start));
+            let erased = self.partition.erased().ranges().range_of(end.saturating_sub(1));
+            let (log_start, kept_end) =
+                (self.partition.watermarks().log_start, erased.map_or(end, |range| range.start));
             if kept_end <= log_start {
                 break;
             }
@@ -208,8 +218,8 @@ impl<'a> Log<'a> {
                 high.saturating_sub(stride / 4).max(low.saturating_add(high.records_since(low) / 2))
             });
             match self.within(View::Committed, OffsetRange::new(at, high), 1, RecordId::MAX).await?.first() {
-                Some(record) if self.1.of(record) == id => return Ok((offset_of(record), true)),
-                Some(record) if self.1.of(record) < id => low = offset_of(record).saturating_add(1),
+                Some(record) if self.ids.of(record) == id => return Ok((offset_of(record), true)),
+                Some(record) if self.ids.of(record) < id => low = offset_of(record).saturating_add(1),
                 _ => high = at,
             }
         }
@@ -218,7 +228,7 @@ impl<'a> Log<'a> {
 
     /// Resolves when there is a record from an id on, or when the log has changed since it was searched.
     pub(super) async fn until_record(self, first: RecordId) -> Result<()> {
-        let mut committed = self.0.committed();
+        let mut committed = self.partition.committed();
         committed.mark_unchanged();
         if self.page(Span::from(first, 1)).await?.0.is_empty() {
             let _stopped = committed.changed().await;
