@@ -10,7 +10,7 @@ use highwater_broker::partition::{PartitionHandle, ReadFrom};
 use highwater_metadata::SQS_GROUP;
 use highwater_proto::{methods, v1};
 use highwater_runtime::blocking;
-use highwater_types::{Offset, OffsetRange, RecordId, TopicName, batch};
+use highwater_types::{Offset, OffsetRange, TopicName, batch};
 
 use super::Declared;
 use super::dead::waits;
@@ -23,6 +23,7 @@ use crate::Service;
 use crate::error::{ApiError, Result};
 use crate::read::message_of;
 use crate::sqs::record::offset_of_id;
+use crate::streams::Ids;
 
 /// The number of records that the search goes back by default, and at most.
 const SEARCHED_DEFAULT: u64 = 100_000;
@@ -67,7 +68,7 @@ impl Service {
 impl LedPartition {
     async fn locate(&self, service: &Service, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
         let (mut answer, mut freed) = (v1::LocateResponse::default(), None);
-        let is_stream = service.router.topic(&TopicName::new(&request.topic)?)?.settings.stream_name().is_some();
+        let ids = Ids::of_topic(&*service.router.topic(&TopicName::new(&request.topic)?)?);
         let records = match (request.offset, self.offset_of_sqs_id(service, request)) {
             (Some(offset), _) => self.record_at(offset_of(offset)?).await?,
             (None, Some(offset)) => {
@@ -76,12 +77,12 @@ impl LedPartition {
                 })?;
                 freed = found.is_empty().then_some(offset.to_wire());
                 // A redrive may have brought it back as a new message.
-                let mut copies = search(request, &self.handle, is_stream, &mut answer).await?;
+                let mut copies = search(request, &self.handle, ids, &mut answer).await?;
                 copies.extend(found.into_iter().chain(freed.map(|offset| v1::Record { offset, ..Default::default() })));
                 copies
             }
             _ if request.key.is_some() || !request.message_id.is_empty() => {
-                search(request, &self.handle, is_stream, &mut answer).await?
+                search(request, &self.handle, ids, &mut answer).await?
             }
             _ => return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id")),
         };
@@ -149,7 +150,7 @@ fn found_max(request: &v1::LocateRequest) -> usize {
 async fn search(
     request: &v1::LocateRequest,
     handle: &PartitionHandle,
-    is_stream: bool,
+    ids: Ids,
     answer: &mut v1::LocateResponse,
 ) -> Result<Vec<v1::Record>> {
     let marks = handle.watermarks();
@@ -174,7 +175,7 @@ async fn search(
         }
         from = read.next_offset;
         let (key, id) = (request.key.clone(), request.message_id.clone());
-        let some = blocking(move || matching(read.batches, first, key.as_ref(), &id, is_stream)).await;
+        let some = blocking(move || matching(read.batches, first, key.as_ref(), &id, ids)).await;
         found.extend(some.map_err(|_| ApiError::shutting_down())??);
         // Keeps only the newest, which come last, and one more than fits into an answer, to know whether there are
         // more.
@@ -186,13 +187,7 @@ async fn search(
     Ok(found)
 }
 
-fn matching(
-    batches: Vec<Bytes>,
-    first: Offset,
-    key: Option<&Bytes>,
-    id: &str,
-    is_stream: bool,
-) -> Result<Vec<v1::Record>> {
+fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str, ids: Ids) -> Result<Vec<v1::Record>> {
     let mut found = Vec::new();
     for bytes in batches {
         // A record that cannot be read has no key to compare.
@@ -201,7 +196,7 @@ fn matching(
             let headers = record.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref()));
             let is_named = id.is_empty()
                 || has_id(id, record.value.as_deref(), headers)
-                || (is_stream && RecordId::of_record(&record).to_string() == id);
+                || ids.of_stored(&record).to_string() == id;
             if record.offset >= first && has_key && is_named {
                 found.push(message_of(record));
             }

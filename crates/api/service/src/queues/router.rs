@@ -21,6 +21,11 @@ impl Delay {
     pub(crate) fn ms_at(&self, address: Address) -> u64 {
         if self.exempt.binary_search(&address).is_ok() { 0 } else { self.ms }
     }
+
+    /// Returns how many bytes it takes on the heap.
+    pub(crate) fn size(&self) -> usize {
+        self.exempt.capacity() * size_of::<Address>()
+    }
 }
 
 /// Returns where a message goes, and its delay. A dead letter skips the queues to which it would return in a cycle.

@@ -54,6 +54,10 @@ mod tests {
         for text in ["delay=soon", "DELAY=soon", "ttl=1 fortnight", "Priority=high", "deliver-at=noon", "delay="] {
             assert!(read(text).unwrap_err().contains("queue groups use"), "{text}");
         }
+        assert_eq!(read("highwater-queue=orders/billing"), pair("highwater-queue", "orders/billing"));
+        for text in ["highwater-queue=billing", "highwater-queue=orders/", "highwater-queue=/billing"] {
+            assert!(read(text).unwrap_err().contains("TOPIC/GROUP"), "{text}");
+        }
         let seconds = read("deliver-at=1769846400").unwrap_err();
         assert!(seconds.contains("1769846400000"), "{seconds}");
         assert_eq!(read("no-value"), Err("it must have the form NAME=VALUE".to_owned()));

@@ -54,7 +54,7 @@ macro_rules! queue_settings {
                 "Every Nth message delivered is the oldest, whatever its priority; 0 disables this",
                 Number::new("the interval of oldest messages", 10, 0..=0xFFFF_FFFF);
             look_ahead, look_ahead: u32, "look-ahead",
-                "Number of messages among which priorities and tenants are compared",
+                "Number of messages among which tenants take turns",
                 Number::new("the look-ahead", 10_000, 1..=$crate::queue::settings::ENTRIES_MAX);
             entries_max, entries_max: u32, "window",
                 "Maximum number of messages per partition that are tracked and not done",

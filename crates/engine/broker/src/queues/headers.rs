@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
 use highwater_types::batch::Record;
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
-use highwater_types::{Offset, Timestamp};
+use highwater_types::{Offset, Timestamp, TopicName};
 
 /// Extracts what a queue needs to know about a record.
 pub fn message_of(record: &Record) -> Message {
@@ -80,16 +80,22 @@ pub fn check_header(name: &str, value: &str) -> Result<Option<&'static str>, &'s
     const SPAN: &str = "it must be a duration such as 90s or 5m, or a number of milliseconds";
     const DATE: &str = "it must be a time such as 2026-01-31T08:00:00Z, or milliseconds since 1970";
     const LEVEL: &str = "it must be between 0 and 9; 9 is delivered first";
-    let names = [DELIVER_AT, DELAY, TTL, PRIORITY, TENANT, MESSAGE_ID];
+    const ADDRESS: &str = "it must have the form TOPIC/GROUP";
+    let names = [DELIVER_AT, DELAY, TTL, PRIORITY, TENANT, MESSAGE_ID, QUEUE];
     let Some(known) = names.into_iter().find(|known| known.eq_ignore_ascii_case(name)) else { return Ok(None) };
     let text = value.trim();
     let (is_read, forms) = match known {
         DELIVER_AT => (date_of(text).is_some(), DATE),
         DELAY | TTL => (span_ms(text).is_some(), SPAN),
         PRIORITY => (text.parse().map(Priority::new).is_ok(), LEVEL),
+        QUEUE => (value.split_once('/').is_some_and(is_address), ADDRESS),
         _ => (true, ""),
     };
     if is_read { Ok(Some(known)) } else { Err(forms) }
+}
+
+fn is_address((topic, group): (&str, &str)) -> bool {
+    TopicName::new(topic).is_ok() && GroupId::new(group).is_ok()
 }
 
 /// Parses milliseconds, or a time span with its unit.

@@ -39,7 +39,7 @@ pub(super) struct Outgoing {
 impl Outgoing {
     /// Returns roughly how many bytes it takes in memory. With many queues, their addresses outweigh the message.
     pub(super) fn size(&self) -> usize {
-        self.publish.message.size() + self.addresses.capacity() * size_of::<Address>()
+        self.publish.message.size() + self.addresses.capacity() * size_of::<Address>() + self.delay.size()
     }
 }
 
