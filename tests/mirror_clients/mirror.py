@@ -30,6 +30,10 @@ class Mirror:
         found = [topic for topic in self.status()["topics"] if topic["name"] == (name or self.name)]
         return found[0] if found else {"state": None, "partitions": []}
 
+    def groups(self) -> dict[str, Any]:
+        """Return the status of each group."""
+        return {group["name"]: group for group in self.status()["groups"]}
+
     def reach(self, *ends: int, topic: str | None = None) -> None:
         """Wait until the partitions of a topic are copied up to these offsets."""
         until(f"copied to {ends}", lambda: tuple(it["copied"] for it in self.topic(topic)["partitions"]) == ends)

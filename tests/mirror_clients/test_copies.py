@@ -1,5 +1,6 @@
 """What each protocol gets from the copy of a topic. The source is a node."""
 
+import json
 import shutil
 import subprocess
 import time
@@ -103,6 +104,34 @@ def test_the_dry_run_of_a_promotion_needs_the_source(start, mirror, name):
     mirror.run("promote", "--dry-run")
     source.kill(1)
     assert "cannot read from the source" in mirror.run("promote", "--dry-run", fails=True)
+
+
+def test_the_dry_run_of_a_promotion_names_a_topic_that_is_still_written(source, mirror, name):
+    copy(source, mirror, name)
+    command = [BINARY, "mirror", "promote", name, "--dry-run", "--server", mirror.nodes.address("grpc")]
+    assert "still write" not in subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as dry_run:
+        producer = source.producer()
+        until("the dry run has ended", lambda: source.write(name, ["more"], producer) or dry_run.poll() == 0)
+        assert f"producers still write to topic '{name}'" in dry_run.stderr.read()
+
+
+def test_a_mirror_is_not_promoted_without_a_topic_that_it_selects(source, mirror, name):
+    mirror.create(source.address)
+    assert "waiting for a first topic" in mirror.run("promote", "--timeout 5s", fails=True)
+    for cluster, topic in ((source, name), (mirror.copy, f"{name}-here"), (source, f"{name}-here")):
+        cluster.create(topic)
+    mirror.reach(0)
+    assert f"waiting for topic '{name}-here'" in mirror.run("promote", "--timeout 5s", fails=True)
+    mirror.run("update", f"--topic {name}* --exclude-topic {name}-here")
+    mirror.run("promote")
+
+
+def test_a_failover_shows_the_last_known_end_of_a_lost_source(start, mirror, name):
+    source = start(1)
+    copy(Topics(source.address("kafka")), mirror, name)
+    source.kill(1)
+    assert json.loads(mirror.run("failover", "--yes -o json"))["topics"][0]["partitions"][0]["source_end"] == 1
 
 
 def test_a_refused_transaction_leaves_no_marker_in_a_copy(source, mirror, name):

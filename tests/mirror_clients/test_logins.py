@@ -61,7 +61,7 @@ def test_each_login_copies_and_its_secret_is_shown_nowhere(kafka, mirror, name, 
     kafka.commit(name, name, 1)
     shown = mirror.create(*login(kafka, tmp_path, mechanism))
     mirror.reach(1)
-    until("the group is copied", lambda: mirror.status()["groups"] == [{"name": name, "state": "copied"}])
+    until("the group is copied", lambda: [it["state"] for it in mirror.groups().values()] == ["copied"])
     assert mirror.status()["problems"] == []
     shown += json.dumps([mirror.status(), audited(mirror.nodes, action="create_mirror")]) + mirror.nodes.log()
     shown += mirror.nodes.output(f"dump {mirror.nodes.folder}/node-1")
@@ -108,3 +108,15 @@ def test_a_topic_that_is_denied_holds_up_no_other(kafka, mirror, name, tmp_path)
     results(kafka.admin.create_acls([rule("mirror", "ALL", "TOPIC", f"{name}-denied", permission="DENY")]))
     assert "allow Read" in mirror.problem(f"cannot copy topic '{name}-denied'")
     mirror.run("promote", name)
+
+
+def test_a_group_that_is_denied_leaves_the_others_current(kafka, mirror, name, tmp_path):
+    denied = f"{name}-denied"
+    kafka.create(name)
+    for group in (name, denied):
+        kafka.commit(group, name, 0)
+    mirror.create(*login(kafka, tmp_path, "PLAIN"))
+    until("the groups are copied", lambda: len(mirror.groups()) == 2)
+    results(kafka.admin.create_acls([rule("mirror", "ALL", "GROUP", denied, permission="DENY")]))
+    assert "exclude" in mirror.problem(f"group '{denied}'")
+    until("the other is newer", lambda: (it := mirror.groups())[name]["age_ms"] + 5_000 < it[denied]["age_ms"])

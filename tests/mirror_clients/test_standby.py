@@ -106,6 +106,7 @@ def test_a_standby_refuses_the_jobs_and_the_workers_of_each_protocol(standby, ki
         kind(standby.nodes, "idle").take()
     with pytest.raises(Exception, match="standby"):
         kind(standby.nodes, "new").declare()
+    assert not any(it["workers"] for it in standby.nodes.rows("queue list")[0])
 
 
 def test_a_standby_counts_messages_and_names_itself_to_a_worker_with_a_lease(standby):
@@ -150,6 +151,21 @@ def test_a_promotion_waits_for_the_workers_of_the_source(start):
         queue.finish(until("a job", queue.take)[1])
         promotion.result()
     assert drain(Sqs(mirror.nodes, "planned")) == ["other"]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_promotion_waits_for_a_job_that_runs_at_the_source(start, kind):
+    source, mirror = start(1), Mirror(start(1), "slow")
+    queue = kind(source, "slow")
+    queue.declare()
+    queue.send("slow")
+    lease = until("the job", queue.take)[1]
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("it is copied", lambda: [it["partitions"][0]["copied"] for it in mirror.status()["topics"]] == [1])
+    assert "messages in flight" in mirror.run("promote", "--timeout 6s", fails=True)
+    queue.finish(lease)
+    mirror.run("promote")
+    assert drain(kind(mirror.nodes, "slow")) == []
 
 
 def test_a_source_that_is_restored_to_older_queues_is_reported_and_not_followed(start):

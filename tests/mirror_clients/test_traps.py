@@ -128,6 +128,20 @@ def test_a_topic_that_is_made_again_is_not_appended_to_its_old_copy(kafka, mirro
     mirror.reach(10)
 
 
+def test_a_position_in_a_topic_that_is_made_again_is_not_committed_for_its_old_copy(kafka, mirror, name):
+    begin(kafka, mirror, 10)
+    kafka.commit(name, name, 2)
+    until("the position is copied", lambda: mirror.copy.offsets(name) == [2])
+    mirror.run("pause")
+    results(kafka.admin.delete_topics([name]))
+    kafka.create(name)
+    kafka.write(name, range(10))
+    kafka.commit(name, name, 8)
+    mirror.run("resume")
+    mirror.problem("has stopped copying")
+    assert mirror.copy.offsets(name) == [2]
+
+
 def test_a_source_that_has_lost_its_last_records_stops_the_copy(kafka, mirror, name):
     topics = [f"{name}-shorter", f"{name}-replaced"]
     sizes = {}

@@ -50,7 +50,8 @@ class Topics:
 
     def settings(self, **more: object) -> dict[str, Any]:
         """Return the settings of a client; underscores stand for dots."""
-        common = {"bootstrap_servers": self.address, "reconnect_backoff_max_ms": 200}
+        # A client that outlives its test would create its topics in the next cluster that gets these ports.
+        common = {"bootstrap_servers": self.address, "reconnect_backoff_max_ms": 200, "allow_auto_create_topics": False}
         return {name.replace("_", "."): value for name, value in (common | more).items()}
 
     def create(self, topic: str, partitions: int = 1, **settings: object) -> None:

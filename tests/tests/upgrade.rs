@@ -140,6 +140,7 @@ fn refuses_what_only_new_nodes_keep(new: &Path, server: &str) {
         "exchange create shards --type x-consistent-hash",
         "amqp declare timed --argument x-queue-type=quorum --argument x-consumer-timeout=1000",
         "amqp declare urgent --argument x-max-priority=255",
+        "mirror create old --from 127.0.0.1:1",
     ] {
         let refused = highwater(&new.to_string_lossy(), server, &line.split(' ').collect::<Vec<_>>(), b"");
         assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{line}: {refused:?}");

@@ -227,12 +227,14 @@ class MirroredPartition(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., copied: _Optional[int] = ..., source_end: _Optional[int] = ..., lag_ms: _Optional[int] = ..., opens_at: _Optional[int] = ..., term: _Optional[int] = ...) -> None: ...
 
 class MirroredGroup(_message.Message):
-    __slots__ = ("name", "state")
+    __slots__ = ("name", "state", "age_ms")
     NAME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    AGE_MS_FIELD_NUMBER: _ClassVar[int]
     name: str
     state: str
-    def __init__(self, name: _Optional[str] = ..., state: _Optional[str] = ...) -> None: ...
+    age_ms: int
+    def __init__(self, name: _Optional[str] = ..., state: _Optional[str] = ..., age_ms: _Optional[int] = ...) -> None: ...
 
 class ReadMirrorComparisonRequest(_message.Message):
     __slots__ = ("name", "topic", "partition", "until")

@@ -135,7 +135,10 @@ impl Service {
         plan.groups.sort();
         let names: Vec<_> = layout.topics.keys().cloned().collect();
         plan.omissions.extend(unmatched("topic", &mirror.config.topics, &names));
-        plan.omissions.extend(unmatched("group", &mirror.config.groups, &plan.groups));
+        // An administrator sees all groups.
+        if !mirror.is_standby || !mirror.config.groups.included.is_empty() {
+            plan.omissions.extend(unmatched("group", &mirror.config.groups, &plan.groups));
+        }
         plan.topics = measure(&survey, &topics).await;
         Ok(plan)
     }

@@ -25,9 +25,13 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
             "check that the source runs, that every node reaches the addresses that its brokers advertise, and whether \
              they need TLS or a login"
         }
-        Trouble::Login => "check the user, the password and the certificates in the file for --config",
+        Trouble::Login => {
+            "check the user, the password and the certificates in the file for --config; a standby needs an administrator \
+             of its source"
+        }
         Trouble::Denied => {
-            "at the source, allow Read, Describe and DescribeConfigs on the topics, and Describe on the groups"
+            "at the source, allow Read, Describe and DescribeConfigs on the topics, and Describe on the groups; or exclude \
+             them with `highwater mirror update`"
         }
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",

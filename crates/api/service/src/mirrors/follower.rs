@@ -39,12 +39,26 @@ pub(super) struct Report {
     /// The time at which the last complete round began.
     pub(super) complete_at: Option<Timestamp>,
     pub(super) omissions: Vec<v1::MirrorOmission>,
-    pub(super) groups: Vec<v1::MirroredGroup>,
+    pub(super) groups: Vec<GroupReport>,
     /// The groups that have members here while their positions at the source change.
     pub(super) split_groups: Vec<String>,
     /// For the topics that are not simply being copied.
     pub(super) source_ends: Ends,
     pub(super) waits_for: String,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct GroupReport {
+    name: String,
+    state: &'static str,
+    copied_at: Option<Timestamp>,
+}
+
+impl GroupReport {
+    pub(super) fn at(&self, now: Timestamp) -> v1::MirroredGroup {
+        let age_ms = self.copied_at.map(|at| now.ms_since(at));
+        v1::MirroredGroup { name: self.name.clone(), state: self.state.to_owned(), age_ms }
+    }
 }
 
 #[derive(Default)]

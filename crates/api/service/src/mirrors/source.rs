@@ -166,15 +166,24 @@ pub struct Position {
     pub metadata: String,
 }
 
+fn moved(what: &str) -> SourceError {
+    Trouble::Moved.with(format!("the source {what}"))
+}
+
 impl Layout {
-    /// Returns the address of a partition's leader, and the partition there. `id` is the topic that is expected.
-    pub(super) fn locate(&self, topic: &str, id: Option<TopicId>, partition: u32) -> SourceResult<(String, Place)> {
-        let moved = |what: &str| Trouble::Moved.with(format!("the source {what}"));
+    /// Returns the topic of a name, unless it has another id than the expected one.
+    pub(super) fn topic(&self, name: &str, id: Option<TopicId>) -> SourceResult<&TopicLayout> {
         let found =
-            self.topics.get(topic).ok_or_else(|| moved("does not have the topic"))?.as_ref().map_err(Clone::clone)?;
+            self.topics.get(name).ok_or_else(|| moved("does not have the topic"))?.as_ref().map_err(Clone::clone)?;
         if id.zip(found.id).is_some_and(|(expected, found)| expected != found) {
             return Err(moved("has another topic of that name"));
         }
+        Ok(found)
+    }
+
+    /// Returns the address of a partition's leader, and the partition there. `id` is the topic that is expected.
+    pub(super) fn locate(&self, topic: &str, id: Option<TopicId>, partition: u32) -> SourceResult<(String, Place)> {
+        let found = self.topic(topic, id)?;
         let (leader, epoch) =
             found.leaders.get(partition as usize).ok_or_else(|| moved("does not have the partition"))?;
         let address = self.brokers.get(leader).ok_or_else(|| moved("has no leader for the partition"))?;

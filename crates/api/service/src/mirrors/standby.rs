@@ -53,9 +53,11 @@ pub(super) struct QueueState {
     /// The image has the unfinished messages below this offset, and knows none from `end` on.
     pub(super) log_start: Offset,
     pub(super) end: Offset,
+    /// True if a worker has a message. The image does not tell, because leases are not stored.
+    pub(super) has_leases: bool,
 }
 
-message! { QueueState { is_led = 1, revision = 2, image = 3, log_start = 4, end = 5 } }
+message! { QueueState { is_led = 1, revision = 2, image = 3, log_start = 4, end = 5, has_leases = 6 } }
 
 fn number(revision: Option<LogIndex>) -> u64 {
     revision.map_or(0, |index| index.get() + 1)
@@ -97,7 +99,9 @@ impl Service {
                     let (log_start, queues) = (handle.watermarks().log_start, handle.state_for_standby());
                     let revision = number(queues.revision());
                     let image = (known != Some(revision)).then(|| queues.to_bytes());
-                    QueueState { is_led: true, revision, image, log_start, end: handle.watermarks().committed }
+                    let mut loads = queues.queues().filter_map(|(group, _)| handle.queues().activity().load(group));
+                    let (has_leases, end) = (loads.any(|load| load.leased > 0), handle.watermarks().committed);
+                    QueueState { is_led: true, revision, image, log_start, end, has_leases }
                 });
                 bytes += state.as_ref().and_then(|state| state.image.as_ref()).map_or(0, Bytes::len);
                 answer.queues.push(state.unwrap_or_default());

@@ -92,7 +92,7 @@ impl Service {
             standby: mirror.is_standby,
             rate: mirror.config.rate,
             topics: image.mirrored_topics(&mirror.name).map(topic).collect(),
-            groups: report.iter().flat_map(|it| &it.groups).take(LISTED_MAX).cloned().collect(),
+            groups: report.iter().flat_map(|it| &it.groups).take(LISTED_MAX).map(|it| it.at(now)).collect(),
             groups_age_ms: report.and_then(|it| it.complete_at).map(|at| now.ms_since(at)),
             omissions: report.iter().flat_map(|it| &it.omissions).take(LISTED_MAX).cloned().collect(),
             problems: findings::of_node(&board, image, mirror, now),

@@ -95,7 +95,12 @@ impl Survey<'_> {
                 }
                 // With the defaults, a compacted topic would lose its records after a week.
                 Some(Err(error)) => {
-                    omissions.push(omission("topic", name.as_str(), format!("its settings cannot be read: {error}")))
+                    let lack = if error.kind == Trouble::Denied { " (DescribeConfigs)" } else { "" };
+                    omissions.push(omission(
+                        "topic",
+                        name.as_str(),
+                        format!("its settings cannot be read: {error}{lack}"),
+                    ))
                 }
                 None => {}
             }
@@ -142,7 +147,7 @@ impl Survey<'_> {
                 (_, None) => rules.push(rule),
             }
         }
-        let reason = "Kafka does not give out passwords; create it with 'highwater user create'";
+        let reason = "the source does not give out passwords; create it with 'highwater user create'";
         omissions.extend(self.image.missing_users(&rules).into_iter().map(|user| omission("user", user, reason)));
         Ok((Some(rules), omissions))
     }

@@ -110,6 +110,9 @@ impl Worker {
         names: Option<(GroupId, WorkerId)>,
         is_polling: bool,
     ) -> Result<Self> {
+        if is_polling {
+            service.check_not_on_standby(topic.id)?;
+        }
         let (group, name) = match names {
             Some(names) => names,
             None => (GroupId::new(NO_NAME)?, WorkerId::new(NO_NAME)?),

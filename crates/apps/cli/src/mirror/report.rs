@@ -75,6 +75,7 @@ row! {
     struct GroupRow(group: MirroredGroup) {
         name: String = group.name,
         state: String = group.state,
+        age_ms: Option<u64> = group.age_ms,
     }
 }
 
@@ -144,7 +145,7 @@ impl Report for Vec<MirrorRow> {
 
 impl Report for Status {
     fn table(&self, page: Page) -> String {
-        let MirrorRow { topics, groups, omissions, problems, groups_age_ms, .. } = &self.mirror;
+        let MirrorRow { topics, groups, omissions, problems, .. } = &self.mirror;
         let rows = topics.iter().map(|it| (&it.name, &it.state, it.lag_records, it.lag_ms.map(rounded_duration)));
         let mut parts = vec![
             overview([&self.mirror].into_iter(), page),
@@ -157,7 +158,7 @@ impl Report for Status {
             parts.push(Table::new(["TOPIC", "PARTITION", "COPIED", "SOURCE END", "OPENS AT"]).rows(rows).render(page));
         }
         if !groups.is_empty() {
-            let rows = groups.iter().map(|it| (&it.name, &it.state, groups_age_ms.map(rounded_duration)));
+            let rows = groups.iter().map(|it| (&it.name, &it.state, it.age_ms.map(rounded_duration)));
             parts.push(Table::new(["GROUP", "STATE", "AGE"]).rows(rows).render(page));
         }
         parts.extend(omitted(omissions, page));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Admin, Mirror, MirrorAction, MirrorComparison};
+use highwater_client::{Admin, Mirror, MirrorAction, MirrorComparison, MirroredPartition};
 use serde_json::json;
 
 use super::Selection;
@@ -15,6 +15,8 @@ use crate::signals::Signals;
 use crate::text::{count, parse_duration};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// For how long the dry run of a promotion watches the source for writes.
+const WATCH_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct TakeoverArgs {
@@ -37,6 +39,19 @@ fn has(mirror: &Mirror, states: &[&str]) -> bool {
     mirror.topics.iter().any(|topic| states.contains(&topic.state.as_str()))
 }
 
+fn partitions_of<'a>(mirror: &'a Mirror, name: &str) -> &'a [MirroredPartition] {
+    mirror.topics.iter().find(|topic| topic.name == name).map_or(&[], |topic| &topic.partitions)
+}
+
+/// The cluster knows the ends of the source again only after it has next asked for them, which it cannot do if that is lost.
+fn keep_source_ends(after: &mut Mirror, before: &Mirror) {
+    for topic in &mut after.topics {
+        for (now, then) in topic.partitions.iter_mut().zip(partitions_of(before, &topic.name)) {
+            now.source_end = now.source_end.or(then.source_end);
+        }
+    }
+}
+
 impl TakeoverArgs {
     pub(super) async fn run(&self, admin: &Admin, action: MirrorAction, accept_loss: bool) -> Result<(), CliError> {
         let Selection { name, topics, dry_run, output } = &self.selection;
@@ -48,6 +63,9 @@ impl TakeoverArgs {
             remark(format_args!("{verb} {topics}{when}; the copy is {} behind", lag(before.lag_ms)));
         }
         if *dry_run {
+            if action == MirrorAction::Promote {
+                signals.interrupt(self.name_written_topics(admin, &before)).await?;
+            }
             return output.print(&Status::new(before, true));
         }
         let waited = signals.interrupt(self.wait(admin, &["promoting", "opening"]));
@@ -59,22 +77,36 @@ impl TakeoverArgs {
             waited?;
         }
         // Whatever has passed the promotion opens without the source.
-        let after = match tokio::time::timeout(self.timeout, signals.interrupt(self.wait(admin, &["opening"]))).await {
-            Ok(after) => after?,
-            Err(_) => {
-                return Err(CliError::NotYet {
-                    still: "some partitions have no leader".to_owned(),
-                    waited: self.timeout,
-                });
-            }
-        };
-        if has(&after, &["copying", "paused", "failed", "promoting"]) {
+        let mut after =
+            match tokio::time::timeout(self.timeout, signals.interrupt(self.wait(admin, &["opening"]))).await {
+                Ok(after) => after?,
+                Err(_) => {
+                    return Err(CliError::NotYet {
+                        still: "some partitions have no leader".to_owned(),
+                        waited: self.timeout,
+                    });
+                }
+            };
+        let is_unfinished = action == MirrorAction::Promote && topics.is_empty() && after.state != "finished";
+        if is_unfinished || has(&after, &["copying", "paused", "failed", "promoting"]) {
             after.problems.iter().for_each(|problem| remark(&problem.text));
             return Err(CliError::Incomplete(
                 "the promotion was cancelled, and the topics are still copies".to_owned(),
             ));
         }
+        keep_source_ends(&mut after, &before);
         output.print(&Status::new(after, action == MirrorAction::FailOver))
+    }
+
+    async fn name_written_topics(&self, admin: &Admin, before: &Mirror) -> Result<(), CliError> {
+        tokio::time::sleep(WATCH_TIME).await;
+        for topic in self.selected(admin).await?.topics {
+            let mut pairs = topic.partitions.iter().zip(partitions_of(before, &topic.name));
+            if pairs.any(|(now, then)| then.source_end.is_some() && now.source_end > then.source_end) {
+                remark(format_args!("producers still write to topic '{}' at the source", topic.name));
+            }
+        }
+        Ok(())
     }
 
     async fn selected(&self, admin: &Admin) -> Result<Mirror, CliError> {

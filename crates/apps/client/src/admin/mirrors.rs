@@ -120,6 +120,8 @@ pub struct MirroredGroup {
     pub name: String,
     /// `copied`; `ahead` of the copied records; or `moved` here.
     pub state: String,
+    /// The time since its positions were read and copied, in milliseconds.
+    pub age_ms: Option<u64>,
 }
 
 /// The comparison of a part of a partition with the source.
@@ -159,7 +161,7 @@ wire_structs! {
         partition, copied, source_end, lag_ms, opens_at,
     }
     MirroredGroup => MirroredGroup {
-        name, state,
+        name, state, age_ms,
     }
     MirrorComparison => MirrorComparison {
         next, until, equal_records, removed_records, difference,

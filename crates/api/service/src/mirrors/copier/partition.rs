@@ -33,7 +33,7 @@ pub(super) struct Part {
     pub(super) is_adopting: bool,
     pub(super) revision: Option<u64>,
     pub(super) queues_due: Instant,
-    /// When they last changed at the source.
+    /// When they last changed at the source, or had a lease there.
     pub(super) queues_changed_at: Instant,
 }
 

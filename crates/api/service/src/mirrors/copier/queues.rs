@@ -16,7 +16,7 @@ use crate::mirrors::{SourceResult, Trouble};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The queues of a partition are sent whole when they have changed, so large ones are asked for less often.
 const BYTES_PER_MS: usize = 4 << 10;
-/// The time without a change of its queues after which a source counts as having no workers.
+/// The time without a lease or a change of its queues after which a source counts as having no workers.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 4_096;
 
@@ -65,7 +65,7 @@ impl Copier {
             return self.note(key.0, |progress| progress.note_queues(asked_at, Some(error)));
         }
         part.is_adopting = true;
-        if part.revision.is_some_and(|known| known != state.revision) {
+        if state.has_leases || part.revision.is_some_and(|known| known != state.revision) {
             part.queues_changed_at = now;
         }
         // A promotion waits until the queues count as current, and so until the workers of the source have stopped.

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use highwater_metadata::Topic;
+use highwater_metadata::mirror::Stage;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Timestamp};
+use highwater_types::{ErrorCode, Timestamp, TopicName};
 
+use super::GroupReport;
 use crate::Service;
 use crate::mirrors::survey::Survey;
 use crate::mirrors::{Position, SourceResult, Trouble};
@@ -31,6 +33,8 @@ pub(super) struct Positions(BTreeMap<String, Group>);
 struct Group {
     seen: BTreeMap<Partition, Seen>,
     checked_at: Option<Timestamp>,
+    /// The positions that the source had at this time are copied.
+    copied_at: Option<Timestamp>,
     has_moved: bool,
     /// When its position at the source last changed although it had members here.
     split_at: Option<Timestamp>,
@@ -68,29 +72,34 @@ impl Positions {
         for topic in &status.topics {
             ends.extend(topic.partitions.iter().map(|it| ((topic.name.clone(), it.partition), it.copied)));
         }
+        let began = service.clock.now();
         let reads: Vec<_> = survey
             .groups()
             .await
             .into_iter()
             .map(|(address, groups)| read(survey, address, groups, is_final))
             .collect();
+        let groups: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        let skipped =
+            skipped_topics(service, survey, groups.iter().flatten().flat_map(|(_, positions)| positions)).await?;
         let (mut result, mut listed) = (Ok(()), BTreeSet::new());
-        for found in join_all(reads).await.into_iter().flatten() {
-            let copied = match found {
-                Ok((name, positions)) => {
-                    listed.insert(name.clone());
-                    self.0
-                        .entry(name.clone())
-                        .or_default()
-                        .copy(service, survey, &name, positions, &ends, is_final)
-                        .await
+        for found in groups {
+            let (name, mut positions) = match found {
+                Ok(found) => found,
+                Err(error) => {
+                    result = result.and(Err(error));
+                    continue;
                 }
-                Err(error) => Err(error),
             };
-            result = result.and(copied);
+            let is_whole = positions.extract_if(.., |it| skipped.contains_key(&it.topic)).count() == 0;
+            let group = self.0.entry(name.clone()).or_default();
+            let copied = group.copy(service, survey, &name, positions, &ends, is_final).await;
+            group.copied_at = if is_whole && copied == Ok(true) { Some(began) } else { group.copied_at };
+            result = result.and(copied.map(drop));
+            listed.insert(name);
         }
         self.0.retain(|name, _| result.is_err() || listed.contains(name));
-        result
+        result.and(skipped.into_values().try_for_each(|outcome| outcome))
     }
 
     /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
@@ -101,7 +110,7 @@ impl Positions {
     }
 
     /// Returns the state of each group, and the groups that read on both sides.
-    pub(super) fn groups(&self, now: Timestamp) -> (Vec<v1::MirroredGroup>, Vec<String>) {
+    pub(super) fn groups(&self, now: Timestamp) -> (Vec<GroupReport>, Vec<String>) {
         let known = self.0.iter().filter(|(_, group)| !group.seen.is_empty());
         let state = |group: &Group| match group.seen.values().all(|it| it.written == Some(it.source)) {
             _ if group.has_moved => "moved",
@@ -109,8 +118,11 @@ impl Positions {
             false => "ahead",
         };
         let split = known.clone().filter(|(_, group)| group.split_at.is_some_and(|at| now.ms_since(at) < SPLIT_MS));
-        let groups =
-            known.map(|(name, group)| v1::MirroredGroup { name: name.clone(), state: state(group).to_owned() });
+        let groups = known.map(|(name, group)| GroupReport {
+            name: name.clone(),
+            state: state(group),
+            copied_at: group.copied_at,
+        });
         (groups.collect(), split.map(|(name, _)| name.clone()).collect())
     }
 }
@@ -139,7 +151,36 @@ async fn read(
     found
 }
 
+/// Returns the copies whose positions are left out in this round: those that are stopped, and those whose name may belong to
+/// another topic at the source. That is asked after the positions were read, because they carry only the name. It is an error
+/// only for a topic that is being promoted; the others stop by themselves if it lasts.
+async fn skipped_topics<'a>(
+    service: &Service,
+    survey: &Survey<'_>,
+    positions: impl Iterator<Item = &'a Position>,
+) -> SourceResult<BTreeMap<String, SourceResult<()>>> {
+    let named: BTreeSet<&str> = positions.map(|it| it.topic.as_str()).collect();
+    let image = service.router.image();
+    let copies = image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| !copy.stage.is_final());
+    let copies: Vec<_> = copies.filter(|(topic, _)| named.contains(topic.name.as_str())).collect();
+    if copies.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let (layout, _) = survey.link.layout(Some(copies.iter().map(|(it, _)| it.name.to_string()).collect())).await?;
+    let mut skipped = BTreeMap::new();
+    for (topic, copy) in copies {
+        if !copy.stage.copies() {
+            skipped.insert(topic.name.to_string(), Ok(()));
+        } else if let Err(error) = layout.topic(topic.name.as_str(), copy.source_id) {
+            let error = error.kind.with(format!("topic '{}': {error}", topic.name));
+            skipped.insert(topic.name.to_string(), if copy.stage == Stage::Promoting { Err(error) } else { Ok(()) });
+        }
+    }
+    Ok(skipped)
+}
+
 impl Group {
+    /// Returns false if a position is left out, because the end of its copy is unknown.
     async fn copy(
         &mut self,
         service: &Service,
@@ -148,7 +189,7 @@ impl Group {
         mut positions: Vec<Position>,
         ends: &BTreeMap<Partition, Option<u64>>,
         is_final: bool,
-    ) -> SourceResult<()> {
+    ) -> SourceResult<bool> {
         let key = |it: &Position| (it.topic.clone(), it.partition);
         let target = |it: &Position| Some(ends.get(&key(it)).copied()??.min(it.offset.get()));
         positions.retain(|it| ends.contains_key(&key(it)) && is_copied(service, survey, &it.topic));
@@ -160,7 +201,7 @@ impl Group {
         };
         let is_checked = self.checked_at.is_some_and(|at| now.ms_since(at) < RECHECK_MS) && !is_final;
         if positions.is_empty() || (is_checked && positions.iter().all(is_settled)) {
-            return Ok(());
+            return Ok(true);
         }
         let here = match service.describe_group(v1::DescribeGroupRequest { group: name.to_owned() }).await {
             Err(error) if error.code == ErrorCode::UnknownGroup => v1::GroupDescription::default(),
@@ -206,13 +247,15 @@ impl Group {
         }
         self.has_moved = has_members || seen.values().any(|it| it.written.is_none());
         (self.seen, self.checked_at) = (seen, Some(now));
-        let unknown = positions.iter().find(|it| is_final && target(it).is_none());
-        unknown.map_or(Ok(()), |it| Err(local(survey, name, &format!("topic '{}' has no leader", it.topic))))
+        match positions.iter().find(|it| target(it).is_none()) {
+            Some(it) if is_final => Err(local(survey, name, &format!("topic '{}' has no leader", it.topic))),
+            unknown => Ok(unknown.is_none()),
+        }
     }
 }
 
 fn is_copied(service: &Service, survey: &Survey<'_>, topic: &str) -> bool {
-    let topic = highwater_types::TopicName::new(topic).ok().and_then(|name| service.router.topic(&name).ok());
+    let topic = TopicName::new(topic).ok().and_then(|name| service.router.topic(&name).ok());
     topic.is_some_and(|topic| {
         topic.as_copy().is_some_and(|copy| copy.mirror == survey.mirror.name && copy.stage.copies())
     })

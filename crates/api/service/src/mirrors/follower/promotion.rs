@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_metadata::mirror::{CopyEnd, MirrorCommand, Stage};
+use highwater_metadata::mirror::{CopyEnd, Mirror, MirrorCommand, Phase, Stage};
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicName};
 
@@ -13,6 +13,8 @@ use crate::mirrors::SourceResult;
 use crate::mirrors::survey::Survey;
 
 const OPEN_INTERVAL: Duration = Duration::from_millis(200);
+const BUSY_QUEUES: &str = "its queues change or have messages in flight at the source; if that stays so, stop the \
+                           workers there, or let a failover deliver those messages again";
 
 impl Follower {
     /// Closes the topics of a promotion if their ends at the source were the same in two rounds, everything up to them is
@@ -41,9 +43,11 @@ impl Follower {
             service.router.image().topic_by_id(it.id).is_none_or(|now| now.partitions.len() != it.partitions.len())
         });
         let reader = self.positions.last_reader(now, &waiting);
+        let gap = left_out(mirror, status, &self.report.omissions);
         let obstacle = match (&round, written, quiet_since) {
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
-            (Err(error), ..) => Some(error.to_string()),
+            (Err(error), ..) => Some(format!("a failure to pass: {error}")),
+            _ if gap.is_some() => gap,
             _ if reader.is_some() => reader.map(|group| format!("group '{group}', which still reads at the source")),
             (Ok(()), _, Some(since)) if !has_grown => {
                 unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))
@@ -61,6 +65,19 @@ impl Follower {
     }
 }
 
+/// Returns what the promotion of a whole mirror would leave behind, because a finished mirror takes no further topic.
+fn left_out(mirror: &Mirror, status: &v1::Mirror, omissions: &[v1::MirrorOmission]) -> Option<String> {
+    if mirror.phase != Phase::Promoting {
+        return None;
+    }
+    if let Some(topic) = omissions.iter().find(|it| it.kind == "topic") {
+        let advice = format!("remove the cause, or run `highwater mirror update {} --exclude-topic`", mirror.name);
+        return Some(format!("topic '{}', which is not copied: {}; {advice}", topic.name, topic.reason));
+    }
+    let is_empty = status.topics.is_empty() && mirror.released.is_empty() && !mirror.is_standby;
+    is_empty.then(|| "a first topic; check the patterns, and that the login may describe the topics".to_owned())
+}
+
 /// Returns what is not copied yet. The queues of a standby must have been read within `quiet_ms`.
 fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option<String> {
     let here: BTreeMap<_, _> = status.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions)).collect();
@@ -73,7 +90,7 @@ fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option
                 (Ok(end), Some((copied, _))) if copied != end.get() => {
                     format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source")
                 }
-                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => "its queues are being copied; if that stays so, stop the workers of the source".to_owned(),
+                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => BUSY_QUEUES.to_owned(),
                 _ => return None,
             };
             Some(format!("partition {number} of topic '{name}': {reason}"))
