@@ -91,6 +91,7 @@ def test_the_partitions_of_another_topic_are_read_by_offsets(nodes, here, key):
     entries, partition = [("1-0", {"value": "a"}), ("1-4", {"value": "b"})], f"highwater:{key}:2"
     until("all is committed", lambda: here.xrange(partition) == entries)
     assert (here.xrange(partition, "(1-0"), here.xrevrange(partition, "1-3")) == (entries[1:], entries[:1])
+    assert nodes.command(f"message where {key} --partition 2 --id 1-4").startswith(f"{key}-2 4,")
     assert (here.xlen(partition), here.exists(f"highwater:{key}:3")) == (2, 0)
     here.xgroup_create(partition, "g", "1-0")
     assert take(here, partition) == entries[1:]
@@ -143,3 +144,8 @@ def test_the_first_message_of_the_manual_arrives(nodes, here):
     answers = [here.execute_command(*shlex.split(line)) for line in lines]
     assert "ada" in str(answers[2])
     assert values(nodes, "jobs") == ['{"to":"ada"}']
+
+
+def test_the_uptime_is_that_of_the_node(here):
+    machine = float(Path("/proc/uptime").read_text().split()[0])
+    assert here.info("server")["uptime_in_seconds"] < machine - 1

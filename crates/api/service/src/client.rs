@@ -89,6 +89,19 @@ impl Client {
         self.0.check("publish", &Access::topic(Operation::Write, topic))
     }
 
+    /// Checks that the client may close connections. One that may not see them would otherwise find none, and succeed.
+    ///
+    /// # Errors
+    /// When it may not.
+    pub fn check_close_clients(&self) -> crate::Result<()> {
+        self.0.check("close_client", &Access::cluster(Operation::Alter))
+    }
+
+    /// Returns the time since the node has started.
+    pub fn uptime(&self) -> Duration {
+        self.0.cluster_description.uptime()
+    }
+
     /// Returns the node's clock.
     pub fn clock(&self) -> &Clock {
         &self.0.clock

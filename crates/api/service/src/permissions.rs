@@ -186,7 +186,7 @@ impl Service {
         let Access { operation, resource, name, is_prefix } = access;
         let thing = match (resource, is_prefix) {
             (ResourceKind::Cluster, _) => "the cluster".to_owned(),
-            (_, true) => format!("every {resource} whose name begins with '{name}'"),
+            (_, true) => format!("all of '{resource}:{name}*'"),
             (_, false) => format!("{resource} '{name}'"),
         };
         let message = match operation {

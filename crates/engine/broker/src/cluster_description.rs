@@ -164,6 +164,11 @@ impl ClusterDescription {
         self.moves.ages(self.clock.instant())
     }
 
+    /// Returns the time since this node has started.
+    pub fn uptime(&self) -> Duration {
+        self.clock.instant().duration_since(self.started_at)
+    }
+
     pub fn own(&self) -> Result<NodeReport, UsageError> {
         let gate = self.router.disk_gate();
         Ok(NodeReport {
@@ -177,7 +182,7 @@ impl ClusterDescription {
             full_topics: gate.full_topics().iter().copied().collect(),
             leaders: self.local.counts().1,
             usage: Usage::read()?,
-            uptime_seconds: self.clock.instant().duration_since(self.started_at).as_secs_f64(),
+            uptime_seconds: self.uptime().as_secs_f64(),
             process: usage::process_name(&self.clock).to_owned(),
             certificate_seconds_left: self.tls.seconds_left(self.clock.now().as_ms() / 1_000),
             is_isolated: self.peers.contact() == Contact::Isolated,

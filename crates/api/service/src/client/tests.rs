@@ -66,7 +66,7 @@ const FOR_EVERYBODY: [&str; 29] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 13] = [
+const NO_OPERATIONS: [&str; 14] = [
     "broadcast",
     "charge_requests",
     "stream_named",
@@ -79,6 +79,7 @@ const NO_OPERATIONS: [&str; 13] = [
     "is_turned_away",
     "sqs",
     "throttle_time",
+    "uptime",
     "user",
 ];
 
@@ -97,9 +98,10 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 21] = rows! { id;
+const RECORDS: [Row; 22] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
+    check_close_clients() sync;
     publish(publish());
     publish_one(publish());
     append(Append {

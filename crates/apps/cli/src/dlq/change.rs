@@ -100,7 +100,8 @@ pub(super) async fn run(dead: &DeadMessages, args: &ChangeArgs, change: Change) 
     }
     ended.and_then(|()| args.output.print(&changed))?;
     let Some(why) = changed.left_because else { return Ok(()) };
-    let text = format!("{} cannot return from a dead-letter queue: {why}", count(changed.left, "message"));
+    let (left, whose) = (count(changed.left, "message"), if changed.left > 1 { "; the reason for one" } else { "" });
+    let text = format!("{left} cannot return from a dead-letter queue{whose}: {why}");
     if args.yes {
         return Err(CliError::Incomplete(text));
     }

@@ -34,6 +34,7 @@ fn a_node_without_the_queue_shows_it_and_the_clients_of_other_nodes() {
         assert_eq!(admin.get(queue).await.is(200), json!({"messages_unacknowledged": 1, "consumers": 1}));
         assert_eq!(each(&admin.get("/api/connections?sort=user").await.is(200), "user"), json!(["admin", "no-rule"]));
         assert_eq!(each(&stranger.get("/api/connections").await.is(200), "user"), json!(["no-rule"]));
+        stranger.send("DELETE", "/api/connections/username/admin", "").await.is(401);
         for path in ["/api/consumers", "/console/amqp/consumers"] {
             assert!(admin.get(path).await.text.contains("orders") && !stranger.get(path).await.text.contains("orders"));
         }

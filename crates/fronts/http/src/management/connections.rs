@@ -110,6 +110,7 @@ pub(super) async fn close(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn close_of(request: &Request, user: &str) -> Result<Response> {
+    request.client.check_close_clients()?;
     let mut all = request.client.list_connections(v1::ListConnectionsRequest::default()).await?;
     all.connections.retain(|connection| user_of(connection) == user);
     let closed = close_all(request, &all.connections).await?;

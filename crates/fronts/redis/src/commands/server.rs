@@ -26,7 +26,7 @@ pub(super) fn time(mut call: Call<'_>) -> Result<()> {
 }
 
 pub(super) fn info(mut call: Call<'_>) -> Result<()> {
-    let (own, seconds) = (env!("CARGO_PKG_VERSION"), call.client.clock().uptime_ms() / 1_000);
+    let (own, seconds) = (env!("CARGO_PKG_VERSION"), call.client.uptime().as_secs());
     let server =
         format!("redis_version:{VERSION} highwater_version:{own} redis_mode:standalone uptime_in_seconds:{seconds}");
     let sections = [

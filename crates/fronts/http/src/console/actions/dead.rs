@@ -79,7 +79,9 @@ impl MoveDeadLetters {
 
 /// Says how many messages stay in a dead-letter queue, and why.
 fn left(moved: &v1::MoveDeadResponse) -> Option<String> {
-    (moved.left > 0).then(|| format!("{} cannot return: {}.", counted(moved.left, "message"), moved.left_because))
+    let whose = if moved.left > 1 { "; the reason for one" } else { "" };
+    (moved.left > 0)
+        .then(|| format!("{} cannot return{whose}: {}.", counted(moved.left, "message"), moved.left_because))
 }
 
 /// Returns the queue in which a message died. Only one that lies in a dead-letter queue names it.
