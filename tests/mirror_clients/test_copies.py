@@ -123,7 +123,11 @@ def test_a_mirror_is_not_promoted_without_a_topic_that_it_selects(source, mirror
         cluster.create(topic)
     mirror.reach(0)
     assert f"waiting for topic '{name}-here'" in mirror.run("promote", "--timeout 5s", fails=True)
-    mirror.run("update", f"--topic {name}* --exclude-topic {name}-here")
+    mirror.run("update", f"--topic {name}* --topic mistyped --exclude-topic {name}-here")
+    assert "waiting for topic 'mistyped'" in mirror.run("promote", "--timeout 5s", fails=True)
+    source.create(f"other-{name}")
+    plan = json.loads(mirror.run("update", "--exclude-topic mistyped -o json"))
+    assert [it["name"] for it in plan["topics"]] == [name], "the earlier patterns stay"
     mirror.run("promote")
 
 

@@ -110,6 +110,15 @@ def test_a_topic_that_is_denied_holds_up_no_other(kafka, mirror, name, tmp_path)
     mirror.run("promote", name)
 
 
+def test_a_group_is_not_current_while_its_topic_is_hidden(kafka, mirror, name, tmp_path):
+    kafka.create(name)
+    kafka.commit(name, name, 0)
+    mirror.create(*login(kafka, tmp_path, "PLAIN"))
+    until("the group is copied", mirror.groups)
+    results(kafka.admin.create_acls([rule("mirror", "DESCRIBE", "TOPIC", name, permission="DENY")]))
+    until("its age grows", lambda: mirror.groups()[name]["age_ms"] > mirror.status()["groups_age_ms"] + 3_000)
+
+
 def test_a_group_that_is_denied_leaves_the_others_current(kafka, mirror, name, tmp_path):
     denied = f"{name}-denied"
     kafka.create(name)

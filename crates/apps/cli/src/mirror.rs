@@ -31,6 +31,9 @@ pub(crate) enum MirrorVerb {
         standby: bool,
     },
     /// Change the addresses, the login, the patterns or the rate
+    ///
+    /// --topic replaces all patterns of topics, also the exclusions. --exclude-topic alone is added to them. The same
+    /// holds for groups.
     Update(SettingsArgs),
     /// Show the state and the lag of mirrors
     #[command(visible_aliases = ["list", "ls"])]

@@ -180,7 +180,6 @@ async fn measure(survey: &Survey<'_>, topics: &[SourceTopic]) -> Vec<v1::Planned
 
 fn with_settings(mut config: MirrorConfig, settings: Option<v1::MirrorSettings>) -> MirrorConfig {
     let v1::MirrorSettings { addresses, login, topics, groups, rate, skip_acls } = settings.unwrap_or_default();
-    let patterns = |v1::MirrorPatterns { included, excluded }| Patterns { included, excluded };
     if !addresses.is_empty() {
         config.addresses = addresses;
     }
@@ -200,12 +199,23 @@ fn with_settings(mut config: MirrorConfig, settings: Option<v1::MirrorSettings>)
             SourceLogin { uses_tls, authorities, certificate, key, skips_name_check, mechanism, user, password };
     }
     MirrorConfig {
-        topics: topics.map_or(config.topics, patterns),
-        groups: groups.map_or(config.groups, patterns),
+        topics: with_patterns(config.topics, topics),
+        groups: with_patterns(config.groups, groups),
         rate: rate.unwrap_or(config.rate),
         skips_rules: skip_acls.unwrap_or(config.skips_rules),
         ..config
     }
+}
+
+/// Exclusions alone are added, because they would otherwise widen the selection to everything else.
+fn with_patterns(mut patterns: Patterns, given: Option<v1::MirrorPatterns>) -> Patterns {
+    let v1::MirrorPatterns { included, mut excluded } = given.unwrap_or_default();
+    if !included.is_empty() {
+        return Patterns { included, excluded };
+    }
+    excluded.retain(|pattern| !patterns.excluded.contains(pattern));
+    patterns.excluded.append(&mut excluded);
+    patterns
 }
 
 fn refused(error: &CommandError) -> ApiError {

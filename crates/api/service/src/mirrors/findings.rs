@@ -30,8 +30,8 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
              of its source"
         }
         Trouble::Denied => {
-            "at the source, allow Read, Describe and DescribeConfigs on the topics, and Describe on the groups; or exclude \
-             them with `highwater mirror update`"
+            "at the source, allow Read, Describe and DescribeConfigs on the topics, and Describe on the groups; a group \
+             can also be left out with `highwater mirror update --exclude-group`"
         }
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",

@@ -173,8 +173,12 @@ fn moved(what: &str) -> SourceError {
 impl Layout {
     /// Returns the topic of a name, unless it has another id than the expected one.
     pub(super) fn topic(&self, name: &str, id: Option<TopicId>) -> SourceResult<&TopicLayout> {
-        let found =
-            self.topics.get(name).ok_or_else(|| moved("does not have the topic"))?.as_ref().map_err(Clone::clone)?;
+        let found = self
+            .topics
+            .get(name)
+            .ok_or_else(|| moved("does not have the topic, or hides it from the login"))?
+            .as_ref()
+            .map_err(Clone::clone)?;
         if id.zip(found.id).is_some_and(|(expected, found)| expected != found) {
             return Err(moved("has another topic of that name"));
         }

@@ -80,8 +80,10 @@ impl Positions {
             .map(|(address, groups)| read(survey, address, groups, is_final))
             .collect();
         let groups: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
-        let skipped =
-            skipped_topics(service, survey, groups.iter().flatten().flat_map(|(_, positions)| positions)).await?;
+        // A source leaves out the positions in a topic that the login may no longer describe.
+        let listed_topics = groups.iter().flatten().flat_map(|(_, positions)| positions).map(|it| it.topic.as_str());
+        let topics = self.0.values().flat_map(Group::topics).chain(listed_topics).collect();
+        let skipped = skipped_topics(service, survey, topics).await?;
         let (mut result, mut listed) = (Ok(()), BTreeSet::new());
         for found in groups {
             let (name, mut positions) = match found {
@@ -91,8 +93,9 @@ impl Positions {
                     continue;
                 }
             };
-            let is_whole = positions.extract_if(.., |it| skipped.contains_key(&it.topic)).count() == 0;
             let group = self.0.entry(name.clone()).or_default();
+            let is_whole = positions.extract_if(.., |it| skipped.contains_key(&it.topic)).count() == 0
+                && !group.topics().any(|topic| skipped.contains_key(topic));
             let copied = group.copy(service, survey, &name, positions, &ends, is_final).await;
             group.copied_at = if is_whole && copied == Ok(true) { Some(began) } else { group.copied_at };
             result = result.and(copied.map(drop));
@@ -151,15 +154,14 @@ async fn read(
     found
 }
 
-/// Returns the copies whose positions are left out in this round: those that are stopped, and those whose name may belong to
-/// another topic at the source. That is asked after the positions were read, because they carry only the name. It is an error
-/// only for a topic that is being promoted; the others stop by themselves if it lasts.
-async fn skipped_topics<'a>(
+/// Returns those of some copies whose positions are left out in this round: they are stopped, the source does not show them,
+/// or it has another topic of the name. That is asked after the positions were read, because these carry only the name.
+/// It is an error only for a topic that is being promoted; the others report it by themselves if it lasts.
+async fn skipped_topics(
     service: &Service,
     survey: &Survey<'_>,
-    positions: impl Iterator<Item = &'a Position>,
+    named: BTreeSet<&str>,
 ) -> SourceResult<BTreeMap<String, SourceResult<()>>> {
-    let named: BTreeSet<&str> = positions.map(|it| it.topic.as_str()).collect();
     let image = service.router.image();
     let copies = image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| !copy.stage.is_final());
     let copies: Vec<_> = copies.filter(|(topic, _)| named.contains(topic.name.as_str())).collect();
@@ -180,6 +182,10 @@ async fn skipped_topics<'a>(
 }
 
 impl Group {
+    fn topics(&self) -> impl Iterator<Item = &str> {
+        self.seen.keys().map(|(topic, _)| topic.as_str())
+    }
+
     /// Returns false if a position is left out, because the end of its copy is unknown.
     async fn copy(
         &mut self,

@@ -9,12 +9,13 @@ use highwater_types::{Offset, TopicName};
 
 use super::{Ends, Follower};
 use crate::Service;
-use crate::mirrors::SourceResult;
-use crate::mirrors::survey::Survey;
+use crate::mirrors::survey::{Selection, Survey};
+use crate::mirrors::{SourceResult, findings};
 
 const OPEN_INTERVAL: Duration = Duration::from_millis(200);
 const BUSY_QUEUES: &str = "its queues change or have messages in flight at the source; if that stays so, stop the \
-                           workers there, or let a failover deliver those messages again";
+                           workers there, pause the queues of webhooks, and XACK pending entries, or let a failover \
+                           deliver those messages again";
 
 impl Follower {
     /// Closes the topics of a promotion if their ends at the source were the same in two rounds, everything up to them is
@@ -46,7 +47,7 @@ impl Follower {
         let gap = left_out(mirror, status, &self.report.omissions);
         let obstacle = match (&round, written, quiet_since) {
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
-            (Err(error), ..) => Some(format!("a failure to pass: {error}")),
+            (Err(error), ..) => Some(format!("the end of a failure: {error}; {}", findings::advice(error.kind))),
             _ if gap.is_some() => gap,
             _ if reader.is_some() => reader.map(|group| format!("group '{group}', which still reads at the source")),
             (Ok(()), _, Some(since)) if !has_grown => {
@@ -70,12 +71,25 @@ fn left_out(mirror: &Mirror, status: &v1::Mirror, omissions: &[v1::MirrorOmissio
     if mirror.phase != Phase::Promoting {
         return None;
     }
-    if let Some(topic) = omissions.iter().find(|it| it.kind == "topic") {
-        let advice = format!("remove the cause, or run `highwater mirror update {} --exclude-topic`", mirror.name);
-        return Some(format!("topic '{}', which is not copied: {}; {advice}", topic.name, topic.reason));
+    let omitted = omissions.iter().find(|it| it.kind == "topic").map(|it| (&it.name, it.reason.as_str()));
+    let absent =
+        || Some((absent_topic(mirror, status)?, "the source has no such topic, or the login may not describe it"));
+    if let Some((name, reason)) = omitted.or_else(absent) {
+        let advice =
+            format!("remove the cause, or run `highwater mirror update {} --exclude-topic {name}`", mirror.name);
+        return Some(format!("topic '{name}', which is not copied: {reason}; {advice}"));
     }
     let is_empty = status.topics.is_empty() && mirror.released.is_empty() && !mirror.is_standby;
     is_empty.then(|| "a first topic; check the patterns, and that the login may describe the topics".to_owned())
+}
+
+/// Returns a topic that the patterns name in full, and that the mirror has never had.
+fn absent_topic<'a>(mirror: &'a Mirror, status: &v1::Mirror) -> Option<&'a String> {
+    let selection = Selection::of(&mirror.config.topics);
+    let is_known = |name: &str| {
+        status.topics.iter().any(|it| it.name == name) || mirror.released.iter().any(|it| it.as_str() == name)
+    };
+    mirror.config.topics.included.iter().find(|it| !it.contains(['*', '?']) && selection.has(it) && !is_known(it))
 }
 
 /// Returns what is not copied yet. The queues of a standby must have been read within `quiet_ms`.
