@@ -72,7 +72,7 @@ fn no_declaration_leads_to_a_queue_without_a_rule() {
             assert_needs(user.queue_for("get", Read, name), "'read'");
         }
         for (name, permission) in
-            [("", "'write' for every topic"), ("amq.topic", "'write' for topic 'amq.topic:exchange'")]
+            [("", "'write' for all of 'topic:/*'"), ("amq.topic", "'write' for topic 'amq.topic:exchange'")]
         {
             assert_needs(user.declare_queue(durable("team.2", &[(exchange, name)])).await, permission);
             assert_needs(user.declare_exchange(fanout("team.2", &[("alternate-exchange", name)])).await, permission);
