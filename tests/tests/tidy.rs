@@ -34,8 +34,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "types", "notation", "runtime", "storage", "bucket", "tier", "metadata", "broker", "service", "server",
-            "schemas", "client",
+            "types", "notation", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "service",
+            "server", "schemas", "client",
         ],
     ),
 ];

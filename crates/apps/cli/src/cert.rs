@@ -5,18 +5,16 @@
 //! Never: replaces an authority. Its certificates would be worthless at once.
 #![allow(clippy::disallowed_methods, reason = "files of the user of the command line; only the broker is simulated")]
 
-mod issue;
-
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use highwater_net::authority::{Authority, Holder, IssueError, Pair, host_names};
 use highwater_types::text_file;
 use serde::Serialize;
 
-use self::issue::{Authority, Holder, IssueError, Pair};
 use crate::error::CliError;
 use crate::output::{OutputArgs, Page, Report};
 
@@ -134,9 +132,8 @@ fn node_names(dir: &Path) -> Result<Vec<String>, CliError> {
     for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
         let path = entry.map_err(|error| failed(dir, error))?.path();
         if path.extension().is_some_and(|extension| extension == "crt") {
-            let own = issue::host_names(
-                &std::fs::read(&path).map(text_file::decode_pem).map_err(|error| failed(&path, error))?,
-            );
+            let own =
+                host_names(&std::fs::read(&path).map(text_file::decode_pem).map_err(|error| failed(&path, error))?);
             if !own.is_empty() && !own.iter().any(|name| name == NODE_NAME) {
                 names.extend(path.file_stem().map(|name| name.to_string_lossy().into_owned()));
             }

@@ -3,52 +3,65 @@
 use std::net::IpAddr;
 
 use rustls::pki_types::CertificateDer;
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
-use x509_parser::parse_x509_certificate;
-use x509_parser::x509::X509Version;
+
+use crate::x509::{self, Element, Fields};
+
+// The tags of alternative names.
+const HOST_NAME: u8 = 0x82;
+const URI: u8 = 0x86;
+const IP_ADDRESS: u8 = 0x87;
+
+/// The encoded identifier of the key usage for client authentication.
+const CLIENT_AUTHENTICATION: &[u8] = &[43, 6, 1, 5, 5, 7, 3, 2];
 
 /// A certificate cannot be interpreted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is not a valid certificate: {0}")]
-pub struct CertificateError(String);
+#[error("it is not a valid certificate: its content does not have the structure of X.509")]
+pub struct CertificateError;
 
 /// A parsed certificate.
-pub(crate) struct Certificate<'a>(pub(crate) X509Certificate<'a>);
+pub(crate) struct Certificate<'a>(pub(crate) Fields<'a>);
 
 impl<'a> Certificate<'a> {
     pub(crate) fn parse(certificate: &'a CertificateDer<'_>) -> Result<Self, CertificateError> {
-        let (_, parsed) = parse_x509_certificate(certificate).map_err(|error| CertificateError(error.to_string()))?;
-        Ok(Self(parsed))
+        Fields::parse(certificate).map(Self).ok_or(CertificateError)
     }
 
     /// Returns the end of its validity, in seconds since 1970.
     pub(crate) fn expires_at(&self) -> i64 {
-        self.0.validity().not_after.timestamp()
+        self.0.validity.1
     }
 
     /// Returns whether it is of X.509 version 1, which has no extensions.
     pub(crate) fn is_version_one(&self) -> bool {
-        self.0.version() == X509Version::V1
+        self.0.is_version_one
     }
 
     /// Returns whether its extended key usage allows client authentication.
     pub(crate) fn is_for_clients(&self) -> bool {
-        self.0.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.client_auth)
+        let usages = self.0.extension(x509::EXTENDED_KEY_USAGE).and_then(Element::items);
+        usages.is_none_or(|usages| usages.iter().any(|usage| usage.value == CLIENT_AUTHENTICATION))
     }
 
     /// Returns the host names, IP addresses and URIs among its subject alternative names.
     pub(crate) fn names(&self) -> Vec<String> {
-        let text = |name: &GeneralName<'_>| match *name {
-            GeneralName::DNSName(text) | GeneralName::URI(text) => Some(text.to_owned()),
-            GeneralName::IPAddress(bytes) => {
-                let address = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-                address.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok().map(|ip| ip.to_string())
+        self.names_with(&[HOST_NAME, URI, IP_ADDRESS])
+    }
+
+    pub(crate) fn host_names(&self) -> Vec<String> {
+        self.names_with(&[HOST_NAME])
+    }
+
+    fn names_with(&self, tags: &[u8]) -> Vec<String> {
+        let text = |Element { tag, value, .. }: Element<'_>| match tag {
+            IP_ADDRESS => {
+                let address = <[u8; 4]>::try_from(value).map(IpAddr::from);
+                address.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from)).ok().map(|ip| ip.to_string())
             }
-            _ => None,
+            _ => String::from_utf8(value.to_vec()).ok(),
         };
-        let extension = self.0.subject_alternative_name().ok().flatten();
-        extension.iter().flat_map(|names| &names.value.general_names).filter_map(text).collect()
+        let names = self.0.extension(x509::ALTERNATIVE_NAMES).and_then(Element::items).unwrap_or_default();
+        names.into_iter().filter(|name| tags.contains(&name.tag)).filter_map(text).collect()
     }
 
     /// Returns whether one of its names matches one of these. `*` at the start of a host name stands for one label.

@@ -12,6 +12,7 @@
 //! ```
 
 mod acceptor;
+pub mod authority;
 mod certificate;
 mod configs;
 mod connector;
@@ -28,6 +29,7 @@ mod turns;
 mod validity;
 mod verifier;
 mod version_one;
+mod x509;
 
 #[cfg(test)]
 mod tests;

@@ -84,7 +84,7 @@ impl Stream {
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let certificate_name = certificate
             .and_then(|certificate| Certificate::parse(certificate).ok())
-            .map(|parsed| subject::text_of(parsed.0.subject()).into());
+            .map(|parsed| subject::text_of(&parsed.0.subject).into());
         let has_certificate = certificate.is_some();
         Self { is_encrypted: true, has_certificate, certificate_name, ..Self::new(Either::Other(Box::new(stream))) }
     }

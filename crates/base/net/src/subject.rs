@@ -3,8 +3,7 @@
 
 use std::fmt::Write as _;
 
-use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
-use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+use crate::x509::{self, Attribute, Element, Name};
 
 /// The attribute types that have a keyword. All others are written as their object identifier.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -20,34 +19,34 @@ const KEYWORDS: [(&str, &str); 9] = [
 ];
 
 /// Returns a name as text, such as `CN=billing,O=Example`.
-pub(crate) fn text_of(name: &X509Name<'_>) -> String {
-    let parts = name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
+pub(crate) fn text_of(name: &Name<'_>) -> String {
+    let parts = name.parts.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
     let mut parts: Vec<String> = parts.collect();
     parts.reverse();
     parts.join(",")
 }
 
-fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
-    let (id, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+fn attribute(Attribute { id, value }: &Attribute<'_>) -> String {
+    let id = id.iter().map(u128::to_string).collect::<Vec<_>>().join(".");
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword);
     if let Some((keyword, text)) = keyword.zip(decoded(value)) {
         return format!("{keyword}={}", escaped(&text));
     }
     let mut text = format!("{}=#", keyword.unwrap_or(&id));
-    for byte in value.to_der_vec().unwrap_or_default() {
+    for byte in value.encoded {
         let _infallible = write!(text, "{byte:02x}");
     }
     text
 }
 
-fn decoded(value: &Any<'_>) -> Option<String> {
-    match value.tag() {
-        Tag::Utf8String => String::from_utf8(value.data.to_vec()).ok(),
-        Tag::PrintableString | Tag::Ia5String | Tag::T61String | Tag::GeneralString => {
-            Some(value.data.iter().copied().map(char::from).collect())
+fn decoded(Element { tag, value, .. }: &Element<'_>) -> Option<String> {
+    match *tag {
+        x509::UTF8_STRING => String::from_utf8(value.to_vec()).ok(),
+        x509::PRINTABLE_STRING | x509::IA5_STRING | x509::TELETEX_STRING | x509::GENERAL_STRING => {
+            Some(value.iter().copied().map(char::from).collect())
         }
-        Tag::BmpString => {
-            let (units, []) = value.data.as_chunks::<2>() else { return None };
+        x509::BMP_STRING => {
+            let (units, []) = value.as_chunks::<2>() else { return None };
             char::decode_utf16(units.iter().copied().map(u16::from_be_bytes)).collect::<Result<_, _>>().ok()
         }
         _ => None,
@@ -80,7 +79,7 @@ mod tests {
         params.distinguished_name = DistinguishedName::new();
         attributes.into_iter().for_each(|(kind, value)| params.distinguished_name.push(kind, value));
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        text_of(Certificate::parse(certificate.der()).unwrap().0.subject())
+        text_of(&Certificate::parse(certificate.der()).unwrap().0.subject)
     }
 
     /// The expected texts are those of Java's `X500Principal.getName()`.

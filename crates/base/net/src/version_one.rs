@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error};
 
 use crate::certificate::Certificate;
+use crate::x509::NAME_CONSTRAINTS;
 
 /// A certificate of version 1.
 pub(crate) struct VersionOne<'a> {
@@ -22,7 +23,7 @@ impl<'a> VersionOne<'a> {
     /// Returns `None` for any other certificate.
     pub(crate) fn of(certificate: &'a CertificateDer<'_>, algorithms: &'a WebPkiSupportedAlgorithms) -> Option<Self> {
         let certificate = Certificate::parse(certificate).ok()?;
-        (certificate.is_version_one() && certificate.0.extensions().is_empty())
+        (certificate.is_version_one() && certificate.0.extensions.is_empty())
             .then_some(Self { certificate, algorithms })
     }
 
@@ -32,11 +33,12 @@ impl<'a> VersionOne<'a> {
         if !authorities.any(|authority| self.is_signed_by(&authority)) {
             return Err(CertificateError::UnknownIssuer.into());
         }
-        let (now, validity) = (i64::try_from(now.as_secs()).unwrap_or(i64::MAX), self.certificate.0.validity());
-        if now < validity.not_before.timestamp() {
+        let (now, (not_before, not_after)) =
+            (i64::try_from(now.as_secs()).unwrap_or(i64::MAX), self.certificate.0.validity);
+        if now < not_before {
             return Err(CertificateError::NotValidYet.into());
         }
-        if now > validity.not_after.timestamp() {
+        if now > not_after {
             return Err(CertificateError::Expired.into());
         }
         Ok(())
@@ -44,10 +46,9 @@ impl<'a> VersionOne<'a> {
 
     fn is_signed_by(&self, Certificate(authority): &Certificate<'_>) -> bool {
         let own = &self.certificate.0;
-        let key = &authority.public_key().subject_public_key.data;
-        let (content, signature) = (own.tbs_certificate.as_ref(), &own.signature_value.data);
-        own.issuer().as_raw() == authority.subject().as_raw()
-            && matches!(authority.name_constraints(), Ok(None))
+        let (key, content, signature) = (authority.key, own.content, own.signature);
+        own.issuer == authority.subject.encoded
+            && !authority.has_extension(NAME_CONSTRAINTS)
             && self.algorithms.all.iter().any(|algorithm| algorithm.verify_signature(key, content, signature).is_ok())
     }
 
@@ -57,7 +58,7 @@ impl<'a> VersionOne<'a> {
         message: &[u8],
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = &self.certificate.0.public_key().subject_public_key.data;
+        let key = self.certificate.0.key;
         let of_scheme = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let mut algorithms = of_scheme.flat_map(|(_, algorithms)| *algorithms);
         match algorithms.any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok()) {
@@ -72,11 +73,6 @@ impl<'a> VersionOne<'a> {
         message: &[u8],
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature_with_raw_key(
-            message,
-            &self.certificate.0.public_key().raw.into(),
-            signed,
-            self.algorithms,
-        )
+        verify_tls13_signature_with_raw_key(message, &self.certificate.0.key_info.into(), signed, self.algorithms)
     }
 }

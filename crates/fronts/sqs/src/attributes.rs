@@ -1,6 +1,7 @@
 //! The attributes of messages: their form in requests and answers, their selection, and their checksum.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use md5::{Digest as _, Md5};
 
 use crate::answer::Answer;
 use crate::names::Names;
@@ -51,18 +52,18 @@ pub(crate) fn selects(pattern: &str, name: &str) -> bool {
 }
 
 /// Returns the checksum that SDKs verify; `None` without attributes.
-pub(crate) fn checksum(attributes: &Attributes) -> Option<md5::Digest> {
-    fn add(hash: &mut md5::Context, bytes: &[u8]) {
-        hash.consume(u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes());
-        hash.consume(bytes);
+pub(crate) fn checksum(attributes: &Attributes) -> Option<[u8; 16]> {
+    fn add(hash: &mut Md5, bytes: &[u8]) {
+        hash.update(u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes());
+        hash.update(bytes);
     }
 
-    let mut hash = (!attributes.is_empty()).then(md5::Context::new)?;
+    let mut hash = (!attributes.is_empty()).then(Md5::new)?;
     for (name, attribute) in attributes {
         add(&mut hash, name.as_bytes());
         add(&mut hash, attribute.data_type.as_bytes());
-        hash.consume([if attribute.is_binary() { 2 } else { 1 }]);
+        hash.update([if attribute.is_binary() { 2 } else { 1 }]);
         add(&mut hash, &attribute.value);
     }
-    Some(hash.finalize())
+    Some(hash.finalize().into())
 }

@@ -1,6 +1,7 @@
 //! The actions on the messages of a queue, and their batches.
 
 use futures_util::future::BoxFuture;
+use md5::{Digest as _, Md5};
 use uuid::Uuid;
 
 use crate::answer::Answer;
@@ -32,9 +33,9 @@ pub(crate) fn action(name: &str) -> Option<Action> {
 
 /// The checksums by which a sender verifies what has arrived.
 struct Checksums {
-    body: md5::Digest,
-    attributes: Option<md5::Digest>,
-    system: Option<md5::Digest>,
+    body: [u8; 16],
+    attributes: Option<[u8; 16]>,
+    system: Option<[u8; 16]>,
 }
 
 async fn send(request: &Request, out: &mut Answer) -> Result<()> {
@@ -64,7 +65,7 @@ fn read_message(request: &Request, params: Params<'_>) -> Result<(NewMessage, Ch
         trace_header: trace_header(&system)?.or_else(|| request.trace_header.clone()),
     };
     let checksums = Checksums {
-        body: md5::compute(&message.body),
+        body: Md5::digest(&message.body).into(),
         attributes: attributes::checksum(&message.attributes),
         system: attributes::checksum(&system),
     };
@@ -104,8 +105,8 @@ fn sequence_number(sent: &Sent) -> Option<String> {
     sent.sequence.map(|sequence| format!("{sequence:020}"))
 }
 
-fn write_checksum(out: &mut Answer, name: &str, checksum: Option<md5::Digest>) {
-    out.optional(name, checksum.map(|checksum| format!("{:032x}", u128::from_be_bytes(checksum.0))).as_deref());
+fn write_checksum(out: &mut Answer, name: &str, checksum: Option<[u8; 16]>) {
+    out.optional(name, checksum.map(|checksum| format!("{:032x}", u128::from_be_bytes(checksum))).as_deref());
 }
 
 async fn receive(request: &Request, out: &mut Answer) -> Result<()> {
@@ -127,7 +128,7 @@ async fn receive(request: &Request, out: &mut Answer) -> Result<()> {
         let message = &mut received.message;
         write_id(out, &received.sent);
         out.text("ReceiptHandle", &received.receipt);
-        write_checksum(out, "MD5OfBody", Some(md5::compute(&message.body)));
+        write_checksum(out, "MD5OfBody", Some(Md5::digest(&message.body).into()));
         out.text("Body", &message.body);
         message.attributes.retain(|name, _| patterns.iter().any(|pattern| attributes::selects(pattern, name)));
         if !message.attributes.is_empty() {
