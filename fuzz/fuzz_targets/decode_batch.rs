@@ -36,13 +36,16 @@ fn decode(bytes: Bytes) {
         records(bytes.clone()).ok().and_then(|records| records.collect::<Result<_, _>>().ok());
     if let Some(valid) = &valid {
         let header = *valid.header();
-        assert_eq!(BatchHeader::read(&bytes), Ok(header));
+        assert_eq!(BatchHeader::read(valid.bytes()), Ok(header));
+        let sent = BatchHeader::read(&bytes).expect("an accepted header");
+        assert_eq!(header, BatchHeader { max_timestamp: header.max_timestamp, crc: header.crc, ..sent });
         assert_eq!(header.total_bytes, bytes.len());
         assert_eq!(header.next_offset().records_since(header.base_offset), u64::from(header.record_count));
         if header.compression == Compression::None {
             assert_eq!(read.as_ref().map(Vec::len), Some(header.record_count as usize));
+            assert_eq!(read.iter().flatten().map(|record| record.timestamp).max(), Some(header.max_timestamp));
         }
-        stamped_stays_valid(&bytes);
+        stamped_stays_valid(valid.bytes());
     }
     if let Some(read) = read {
         builds_again(&read);

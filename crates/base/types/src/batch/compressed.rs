@@ -9,34 +9,33 @@ use super::compression::{self, Compression, decompress_error};
 use super::cursor::Cursor;
 use super::error::{BatchError, RecordProblem};
 use super::header::{BatchHeader, HEADER_BYTES};
-use super::valid::check_record;
+use super::valid::{Seen, check_record};
 
 /// Number of bytes that are decompressed per step.
 const PIECE_BYTES: usize = 64 * 1024;
 /// Maximum number of bytes in the encoding of a record's length.
 const LENGTH_BYTES_MAX: usize = 5;
 
-/// Checks the records of a compressed batch, which may decompress to `bytes_max` bytes. Returns whether one has
-/// a trusted header.
+/// Checks the records of a compressed batch, which may decompress to `bytes_max` bytes.
 pub(super) fn check_compressed(
     header: &BatchHeader,
     batch: &[u8],
     bytes_max: usize,
     record_bytes_max: usize,
-) -> Result<bool, BatchError> {
-    let (mut has_trusted_headers, mut least_delta) = (false, 0);
+) -> Result<Seen, BatchError> {
+    let mut seen = Seen::default();
     let compressed = batch.get(HEADER_BYTES..).unwrap_or_default();
     let mut window = Window::new(header.compression, compressed, bytes_max)?;
     for index in 0..header.record_count {
         let told = |problem| BatchError::Record { index, problem };
         window.hold_record(record_bytes_max, told)?;
         let mut cursor = Cursor::new(window.held());
-        has_trusted_headers |= check_record(header, index, &mut least_delta, &mut cursor).map_err(told)?;
+        check_record(header, index, &mut seen, &mut cursor).map_err(told)?;
         let unread = cursor.remaining();
         window.start = window.end - unread;
     }
     match window.rest()? {
-        0 => Ok(has_trusted_headers),
+        0 => Ok(seen),
         bytes => Err(BatchError::TrailingRecordBytes { bytes }),
     }
 }

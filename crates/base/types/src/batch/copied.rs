@@ -47,7 +47,7 @@ impl ValidBatch {
         }
         let mut batch = Self { header, bytes, has_trusted_headers: false };
         batch.has_trusted_headers =
-            batch.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX, limits::RECORD_BYTES_MAX)?;
+            batch.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX, limits::RECORD_BYTES_MAX)?.has_trusted_headers;
         if header.producer.is_some() || header.is_transactional || header.is_compacted() {
             batch = batch.with_header(BatchHeader { producer: None, is_transactional: false, ..header });
         }

@@ -155,6 +155,19 @@ fn without_a_producer_id_epoch_and_sequence_mean_nothing() {
 }
 
 #[test]
+fn a_max_timestamp_that_is_missing_or_wrong_is_corrected() {
+    for right in Compression::ALL.map(sample) {
+        for stated in [-1_i64, 0, 1_000, 2_000] {
+            let sent = edited(&right, |bytes| bytes[35..43].copy_from_slice(&stated.to_be_bytes()));
+            let small = PackedBatch::check(sent.clone(), usize::MAX).unwrap().open_small(1 << 10).unwrap().unwrap();
+            for batch in [check(sent).unwrap(), small] {
+                assert_eq!((batch.bytes(), Ok(*batch.header())), (&right, BatchHeader::read(&right)));
+            }
+        }
+    }
+}
+
+#[test]
 fn a_builder_is_empty_after_each_batch_and_keeps_its_room() {
     let mut builder = BatchBuilder::with_capacity(Compression::None, 64 * 1024);
     assert_eq!(builder.encoded_bytes(), HEADER_BYTES);

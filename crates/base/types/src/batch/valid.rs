@@ -14,10 +14,10 @@ use super::header::{self, BatchHeader, HEADER_BYTES, ProducerStamp};
 use super::record::RawRecord;
 use crate::{Timestamp, limits};
 
-/// A batch from a client that has passed every check of a broker. Owns its bytes, which are not copied.
+/// A batch from a client that has passed every check of a broker. Its bytes are copied only to correct the header.
 ///
 /// Its records were decompressed if necessary and checked: their number, lengths and offset deltas match the header,
-/// and none exceeds a limit of the readers. `max_timestamp` is not verified.
+/// and none exceeds a limit of the readers. `max_timestamp` is that of the newest record.
 #[derive(Clone, Debug)]
 pub struct ValidBatch {
     pub(super) header: BatchHeader,
@@ -68,9 +68,7 @@ impl PackedBatch {
             Err(BatchError::DecompressedTooLarge { .. }) if bytes_max < limits::BATCH_DECOMPRESSED_BYTES_MAX => {
                 Ok(None)
             }
-            checked => {
-                checked.map(|has_trusted_headers| Some(ValidBatch { has_trusted_headers, ..self.batch.clone() }))
-            }
+            checked => Ok(Some(self.batch.clone().completed(checked?))),
         }
     }
 
@@ -79,11 +77,11 @@ impl PackedBatch {
     /// # Errors
     /// The first check that fails.
     pub fn open(self) -> Result<ValidBatch, BatchError> {
-        let has_trusted_headers = self.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX)?;
-        Ok(ValidBatch { has_trusted_headers, ..self.batch })
+        let seen = self.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX)?;
+        Ok(self.batch.completed(seen))
     }
 
-    fn check_records(&self, decompressed_bytes_max: usize) -> Result<bool, BatchError> {
+    fn check_records(&self, decompressed_bytes_max: usize) -> Result<Seen, BatchError> {
         self.batch.check_records(decompressed_bytes_max, self.record_bytes_max)
     }
 }
@@ -131,12 +129,20 @@ impl ValidBatch {
         self.with_header(header)
     }
 
-    /// Returns whether a record has a trusted header.
+    /// Corrects `max_timestamp`, as Kafka does. Some producers leave it at -1, and retention and searches rely on it.
+    fn completed(self, Seen { has_trusted_headers, newest, .. }: Seen) -> Self {
+        let (header, batch) = (self.header, Self { has_trusted_headers, ..self });
+        match newest.filter(|newest| *newest != header.max_timestamp) {
+            Some(max_timestamp) => batch.with_header(BatchHeader { max_timestamp, ..header }),
+            None => batch,
+        }
+    }
+
     pub(super) fn check_records(
         &self,
         decompressed_bytes_max: usize,
         record_bytes_max: usize,
-    ) -> Result<bool, BatchError> {
+    ) -> Result<Seen, BatchError> {
         match self.header.compression {
             Compression::None => check_records(&self.header, self.bytes.get(HEADER_BYTES..).unwrap_or_default()),
             _ => check_compressed(&self.header, &self.bytes, decompressed_bytes_max, record_bytes_max),
@@ -210,35 +216,43 @@ fn check_client_rules(header: &BatchHeader) -> Result<(), BatchError> {
     Ok(())
 }
 
-fn check_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
-    let (mut cursor, mut has_trusted_headers, mut least_delta) = (Cursor::new(records), false, 0);
+/// What the records of a batch have shown so far.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Seen {
+    pub(super) has_trusted_headers: bool,
+    newest: Option<Timestamp>,
+    /// The smallest offset delta that the next record may have.
+    least_delta: u32,
+}
+
+fn check_records(header: &BatchHeader, records: &[u8]) -> Result<Seen, BatchError> {
+    let (mut cursor, mut seen) = (Cursor::new(records), Seen::default());
     for index in 0..header.record_count {
-        has_trusted_headers |= check_record(header, index, &mut least_delta, &mut cursor)
-            .map_err(|problem| BatchError::Record { index, problem })?;
+        check_record(header, index, &mut seen, &mut cursor).map_err(|problem| BatchError::Record { index, problem })?;
     }
     match cursor.remaining() {
-        0 => Ok(has_trusted_headers),
+        0 => Ok(seen),
         bytes => Err(BatchError::TrailingRecordBytes { bytes }),
     }
 }
 
-/// Returns whether the record has a trusted header. Offset deltas ascend from `least_delta` and leave room for the later
-/// records, so in a batch that is not compacted each is the index of its record.
+/// Offset deltas ascend and leave room for the later records, so in a batch that is not compacted each is the index of
+/// its record.
 #[inline]
 pub(super) fn check_record(
     header: &BatchHeader,
     index: u32,
-    least_delta: &mut u32,
+    seen: &mut Seen,
     cursor: &mut Cursor<'_>,
-) -> Result<bool, RecordProblem> {
+) -> Result<(), RecordProblem> {
     let record = RawRecord::take(cursor)?;
     let greatest_delta = header.last_offset_delta.saturating_sub(header.record_count - 1 - index);
     match u32::try_from(record.offset_delta) {
-        Ok(delta) if (*least_delta..=greatest_delta).contains(&delta) => *least_delta = delta + 1,
+        Ok(delta) if (seen.least_delta..=greatest_delta).contains(&delta) => seen.least_delta = delta + 1,
         _ => return Err(RecordProblem::OffsetDelta { offset_delta: record.offset_delta }),
     }
-    if header.base_timestamp.as_ms().checked_add(record.timestamp_delta).is_none() {
-        return Err(RecordProblem::Timestamp);
-    }
-    record.check_headers()
+    let time = header.base_timestamp.as_ms().checked_add(record.timestamp_delta).ok_or(RecordProblem::Timestamp)?;
+    seen.newest = seen.newest.max(Some(Timestamp::from_ms(time)));
+    seen.has_trusted_headers |= record.check_headers()?;
+    Ok(())
 }

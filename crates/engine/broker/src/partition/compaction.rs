@@ -144,7 +144,7 @@ impl PartitionHandle {
         let expired_below = if progress.keeper.strong_count() > 0 { Offset::ZERO } else { progress.expired_below };
         let tombstones_below = expired_below.min(everywhere_below).min(last_record);
         let is_ready = |segment: &Rewritable| {
-            let is_old = now.ms_since(segment.sealed.newest.min(segment.sealed.arrived_by)) >= policy.lag_ms_min;
+            let is_old = now.ms_since(segment.sealed.time().min(segment.sealed.arrived_by)) >= policy.lag_ms_min;
             let end = segment.sealed.next_offset;
             Some(segment.last_index) <= applied && end <= last_stable && (is_old || end <= progress.compacted_below)
         };

@@ -36,12 +36,17 @@ pub struct SealedSegment {
 pub const STAY_MS_MIN: u64 = 60 * 60 * 1_000;
 
 impl SealedSegment {
+    /// Returns the time of its newest record. Records without a timestamp have -1, and count from their arrival.
+    pub fn time(&self) -> Timestamp {
+        if self.newest.as_ms() < 0 { self.arrived_by } else { self.newest }
+    }
+
     /// Returns whether its records are older than `age_ms_max`, counted from their timestamps or their arrival,
     /// whichever is earlier. Ignores an arrival time in the future.
     fn is_older_than(&self, age_ms_max: u64, now: Timestamp) -> bool {
         match self.arrived_by <= now {
-            true => now.ms_since(self.newest.min(self.arrived_by)) > age_ms_max,
-            false => now.ms_since(self.newest) > age_ms_max,
+            true => now.ms_since(self.time().min(self.arrived_by)) > age_ms_max,
+            false => now.ms_since(self.time()) > age_ms_max,
         }
     }
 
@@ -82,7 +87,7 @@ pub fn segments_to_drop(
 pub fn came_too_old(policy: &RetentionPolicy, sealed: &[SealedSegment], now: Timestamp) -> Option<Offset> {
     let age_ms_max = policy.age_ms_max?;
     let is_late = |segment: &&SealedSegment| {
-        segment.only_just_came(age_ms_max, now) && segment.arrived_by.ms_since(segment.newest) > age_ms_max
+        segment.only_just_came(age_ms_max, now) && segment.arrived_by.ms_since(segment.time()) > age_ms_max
     };
     sealed.iter().rev().find(is_late).map(|segment| segment.next_offset)
 }
@@ -113,6 +118,11 @@ mod tests {
         for (made, came) in [(20_000, 100), (100, 100), (100, 9_000)] {
             assert_eq!((goes(made, came, 106), goes(made, came, 107)), (false, true), "{made} {came}");
         }
+    }
+
+    #[test]
+    fn records_without_a_timestamp_age_from_their_arrival() {
+        assert_eq!((goes(-1, 100, 106), goes(-1, 100, 107)), (false, true));
     }
 
     #[test]

@@ -64,7 +64,8 @@ impl Round<'_> {
         let as_segment = |span: &Span| SealedSegment {
             bytes: span.bytes,
             next_offset: span.end,
-            newest: span.newest,
+            // A span has 0 if none of its records has a timestamp.
+            newest: if span.newest.as_ms() > 0 { span.newest } else { span.uploaded },
             arrived_by: span.uploaded,
         };
         let objects: Vec<_> = self.catalog.spans.iter().filter(|span| span.end > start).map(as_segment).collect();
