@@ -69,6 +69,8 @@ class Kafka(Topics):
             "ssl.truststore.location": self.certs / "client-authority.crt",
             "ssl.client.auth": "required",
             "ssl.principal.mapping.rules": "RULE:^.*CN=([^,]*).*$/$1/",
+            "listener.name.sasl_ssl.scram-sha-256.connections.max.reauth.ms": 2_000,
+            "quota.window.num": 2,
             "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
             "listener.name.sasl_ssl.plain.sasl.jaas.config": (
                 f'{modules}.plain.PlainLoginModule required user_mirror="{escaped}";'
@@ -101,6 +103,12 @@ class Kafka(Topics):
         """End the broker for good."""
         self.kill()
         self._ports.close()
+
+    def limit_reads(self, user: str, bytes_per_second: int) -> None:
+        """Give a user a quota, for which librdkafka has no call."""
+        command = ["org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", self.address, "--alter"]
+        command += ["--user", user, "--add-config", f"consumer_byte_rate={bytes_per_second}"]
+        assert java(self.folder, "kafka.log", *command).wait(3 * SECONDS_MAX) == 0, self.log()
 
     def segment(self, topic: str) -> Path:
         """Return the first file with the records of a topic."""

@@ -70,6 +70,16 @@ def test_each_login_copies_and_its_secret_is_shown_nowhere(kafka, mirror, name, 
     assert key not in shown
 
 
+def test_a_quota_and_logins_that_expire_only_slow_a_mirror_down(kafka, mirror, name, tmp_path):
+    kafka.create(name)
+    kafka.write(name, ["x" * 10_000] * 30, kafka.producer(batch_size=20_000))
+    kafka.limit_reads("mirror", 100_000)
+    mirror.create(*login(kafka, tmp_path, "SCRAM-SHA-256"))
+    mirror.reach(30)
+    assert "equal records: 30;" in mirror.run("verify")
+    assert mirror.status()["problems"] == []
+
+
 def test_a_wrong_password_is_refused_and_a_changed_one_is_reported(kafka, mirror, name, tmp_path):
     refusal = mirror.create(*login(kafka, tmp_path, "SCRAM-SHA-512", "mistaken"), fails=True)
     assert "refuses the login" in refusal

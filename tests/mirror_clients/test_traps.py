@@ -183,6 +183,16 @@ def test_a_position_lies_within_the_copy_and_does_not_undo_what_was_read_here(ka
     assert mirror.copy.offsets(name) == [7]
 
 
+def test_a_group_that_the_source_has_deleted_holds_up_no_promotion(kafka, mirror, name):
+    begin(kafka, mirror)
+    kafka.commit(name, name, 1)
+    until("the group is copied", mirror.groups)
+    results(kafka.admin.delete_consumer_groups([name]))
+    until("the group is forgotten", lambda: not mirror.groups())
+    mirror.run("promote")
+    assert mirror.copy.offsets(name) == [1]
+
+
 def test_health_reports_a_forgotten_producer(kafka, mirror, name):
     begin(kafka, mirror)
     mirror.run("promote")

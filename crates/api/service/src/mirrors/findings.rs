@@ -34,6 +34,7 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
              can also be left out with `highwater mirror update --exclude-group`"
         }
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
+        Trouble::Throttled => "raise the quota of the login at the source",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",
         Trouble::Reverted => {
             "check the address; if the source was restored, keep the copies with `highwater mirror failover`, or delete the \

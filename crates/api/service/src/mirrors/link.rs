@@ -46,30 +46,39 @@ impl Link {
     }
 
     /// Makes a call to one broker. `argument` is what the call borrows.
+    ///
+    /// A broker closes a connection that is idle or whose login has expired, so a call that fails on a kept connection
+    /// is repeated on a new one.
     pub(super) async fn call<A: Sync + ?Sized, T>(
         &self,
         address: &str,
         argument: &A,
-        call: impl for<'a> FnOnce(&'a mut Box<dyn Broker>, &'a A) -> SourceCall<'a, T> + Send,
+        call: impl for<'a> Fn(&'a mut Box<dyn Broker>, &'a A) -> SourceCall<'a, T> + Send + Sync,
     ) -> SourceResult<T> {
         let idle = locked(&self.idle).get_mut(address).and_then(Vec::pop);
         let result = async {
-            let mut broker = match (idle, &self.dialer) {
-                (Some(broker), _) => broker,
-                (None, Some(dialer)) => within(DIAL_TIMEOUT, dialer.dial(address, &self.login)).await?,
-                (None, None) => return Err(Trouble::Local.with("this node does not run mirrors")),
-            };
+            if let Some(mut broker) = idle {
+                match within(CALL_TIMEOUT, call(&mut broker, argument)).await? {
+                    Err(error) if matches!(error.kind, Trouble::Unreachable | Trouble::Invalid) => {}
+                    answer => return answer.inspect(|_| self.keep(address, broker)),
+                }
+            }
+            let dialer = self.dialer.as_ref().ok_or_else(|| Trouble::Local.with("this node does not run mirrors"))?;
+            let mut broker = within(DIAL_TIMEOUT, dialer.dial(address, &self.login)).await??;
             let answer = within(CALL_TIMEOUT, call(&mut broker, argument)).await?;
-            let mut idle = locked(&self.idle);
-            let idle = idle.entry(address.to_owned()).or_default();
-            idle.extend((idle.len() < IDLE_MAX).then_some(broker));
-            Ok(answer)
+            answer.inspect(|_| self.keep(address, broker))
         };
         result.await.map_err(|error| {
             // The other connections to that broker are most likely broken too.
             locked(&self.idle).remove(address);
             error.kind.with(self.cleaned(&format!("{address}: {error}")))
         })
+    }
+
+    fn keep(&self, address: &str, broker: Box<dyn Broker>) {
+        let mut idle = locked(&self.idle);
+        let idle = idle.entry(address.to_owned()).or_default();
+        idle.extend((idle.len() < IDLE_MAX).then_some(broker));
     }
 
     /// Returns a text that came from the source as one short line, without the password, which the source may repeat.
@@ -139,7 +148,8 @@ impl Link {
     }
 }
 
-async fn within<T>(limit: Duration, call: SourceCall<'_, T>) -> SourceResult<T> {
-    let late = |_| Err(Trouble::Unreachable.with(format!("no answer within {} s", limit.as_secs())));
-    tokio::time::timeout(limit, call).await.unwrap_or_else(late)
+/// The outer error is the timeout.
+async fn within<T>(limit: Duration, call: SourceCall<'_, T>) -> SourceResult<SourceResult<T>> {
+    let late = |_| Trouble::Unreachable.with(format!("no answer within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, call).await.map_err(late)
 }

@@ -12,6 +12,9 @@ use highwater_types::{AccessRule, Offset, ProducerId, TopicId};
 
 use super::{SourceLogin, SourceSetting};
 
+/// The topic whose leaders coordinate the groups of a source.
+const POSITIONS_TOPIC: &str = "__consumer_offsets";
+
 pub type SourceResult<T> = Result<T, SourceError>;
 /// A call to a broker. After an error its connection is not used again.
 pub type SourceCall<'a, T> = BoxFuture<'a, SourceResult<T>>;
@@ -73,6 +76,8 @@ pub enum Trouble {
     Moved,
     /// The offset lies outside the partition.
     OutOfRange,
+    /// The broker has sent nothing, because the login has exceeded a quota. The call has waited, and can be repeated.
+    Throttled,
     /// The answer cannot be used.
     Invalid,
     /// The source has an older state than it has shown before, or is another cluster.
@@ -171,6 +176,15 @@ fn moved(what: &str) -> SourceError {
 }
 
 impl Layout {
+    /// Fails if some groups are known to have no coordinator. No broker lists those, and none reports an error.
+    pub(super) fn check_coordinators(&self) -> SourceResult<()> {
+        let mut leaders = self.topics.get(POSITIONS_TOPIC).into_iter().flatten().flat_map(|topic| &topic.leaders);
+        match leaders.position(|(leader, _)| !self.brokers.contains_key(leader)) {
+            Some(partition) => Err(moved(&format!("has no leader for partition {partition} of {POSITIONS_TOPIC}"))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns the topic of a name, unless it has another id than the expected one.
     pub(super) fn topic(&self, name: &str, id: Option<TopicId>) -> SourceResult<&TopicLayout> {
         let found = self

@@ -117,7 +117,7 @@ impl Service {
 
 async fn ask(link: &Link, address: &str, request: Request) -> SourceResult<Answer> {
     let request = wire::encode(FORMAT, &Request { level: FeatureLevel::NEWEST, ..request });
-    let answer = link.call(address, &(), move |broker, ()| broker.ask_as_standby(request)).await?;
+    let answer = link.call(address, &request, |broker, request| broker.ask_as_standby(request.clone())).await?;
     wire::decode(FORMAT, &answer).map_err(|error| Trouble::Invalid.with(format!("{address}: {error}")))
 }
 

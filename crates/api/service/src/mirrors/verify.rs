@@ -44,6 +44,9 @@ impl Service {
         let fetched = match fetched {
             Ok(Some(fetched)) => fetched,
             Ok(None) => return Ok(result),
+            Err(error) if error.kind == Trouble::Throttled => {
+                return Ok(v1::MirrorComparison { next: wanted.start.get(), ..result });
+            }
             // This concerns one partition, so the others can still be compared.
             Err(error) if matches!(error.kind, Trouble::Moved | Trouble::Denied) => {
                 return Ok(v1::MirrorComparison { difference: format!("it cannot be compared: {error}"), ..result });

@@ -185,6 +185,12 @@ fn a_mirror_is_promoted_after_faults_on_both_sides() {
 }
 
 #[test]
+fn a_promotion_waits_for_a_group_without_a_coordinator() {
+    run_seeds(ONE, mirror::promoted_without_a_coordinator::<true>, 1);
+    run_seeds(ONE, mirror::promoted_without_a_coordinator::<false>, 1);
+}
+
+#[test]
 fn a_mirror_fails_over_during_faults() {
     run_seeds(THREE, mirror::failed_over::<false>, 2);
 }

@@ -43,14 +43,25 @@ pub fn promoted<const IS_STANDBY: bool>(world: &mut World) {
         let finished = run.source.state().logs.each_ref().map(|log| log.jobs.finished.len());
         run.compare_jobs(finished);
     }
-    let group = run.call(|node| async move {
-        node.client.describe_group(v1::DescribeGroupRequest { group: GROUP.to_owned() }).await.ok()?.group
-    });
-    let positions: Vec<_> = group.unwrap_or_default().offsets.iter().filter_map(|it| it.offset).collect();
-    let logs = &run.source.state().logs;
-    if ends != logs.each_ref().map(|log| log.end) || positions != logs.each_ref().map(|log| log.position.to_wire()) {
-        run.world.history.object("promotion_loses_nothing", format!("it ends at {ends:?}, the group at {positions:?}"));
+    run.compare_positions(ends);
+}
+
+/// The group commits, and loses its coordinator before the mirror has asked. A login that does not see the coordinators
+/// has to know the group from before.
+pub fn promoted_without_a_coordinator<const IS_SHOWN: bool>(world: &mut World) {
+    let Some(mut run) = Run::begin(world, false) else { return };
+    run.source.state().shows_coordinators = IS_SHOWN;
+    run.advance(if IS_SHOWN { 0 } else { FAULTS_MS / 2 }, &|_| false);
+    run.clients.is_ending.set(true);
+    run.source.state().has_coordinator = false;
+    for log in &mut run.source.state().logs {
+        log.end_transaction(true);
+        log.position = log.end;
     }
+    run.steer(v1::MirrorAction::Promote);
+    run.advance(FAULTS_MS, &|_| false);
+    run.source.state().has_coordinator = true;
+    run.compare().into_iter().for_each(|ends| run.compare_positions(ends));
 }
 
 /// The topics are opened in the middle of the faults, while the source goes on. Nothing is copied after that.
@@ -140,6 +151,20 @@ impl<'a> Run<'a> {
             let request = request.clone();
             async move { node.client.steer_mirror(request).await.ok() }
         });
+    }
+
+    fn compare_positions(&mut self, ends: [Offset; 2]) {
+        let group = self.call(|node| async move {
+            node.client.describe_group(v1::DescribeGroupRequest { group: GROUP.to_owned() }).await.ok()?.group
+        });
+        let positions: Vec<_> = group.unwrap_or_default().offsets.iter().filter_map(|it| it.offset).collect();
+        let logs = &self.source.state().logs;
+        if ends != logs.each_ref().map(|log| log.end) || positions != logs.each_ref().map(|log| log.position.to_wire())
+        {
+            self.world
+                .history
+                .object("promotion_loses_nothing", format!("it ends at {ends:?}, the group at {positions:?}"));
+        }
     }
 
     /// Returns for each partition how many jobs had ended at the time up to which the status says that everything is copied.

@@ -63,25 +63,44 @@ fn unescaped(text: &str) -> String {
     plain
 }
 
-/// Returns the value of an option in a JAAS configuration.
-fn option(mut jaas: &str, wanted: &str) -> Option<String> {
+/// Returns the options of a JAAS configuration. As in Java, the last one of a name counts.
+fn options(mut jaas: &str) -> BTreeMap<String, String> {
+    let (mut options, mut name, mut is_value) = (BTreeMap::new(), String::new(), false);
     loop {
-        let (before, after) = jaas.split_once('=')?;
-        let after = after.trim_start();
-        let quote = after.chars().next().filter(|first| ['"', '\''].contains(first));
-        let (rest, mut is_escaped) = (after.get(usize::from(quote.is_some())..)?, false);
-        let ends = |letter: char| {
-            !std::mem::replace(&mut is_escaped, false) && {
-                is_escaped = letter == '\\';
-                quote.map_or(letter == ';' || letter.is_whitespace(), |quote| letter == quote)
-            }
-        };
-        let (value, rest) = rest.split_once(ends).unwrap_or((rest, ""));
-        if before.split_whitespace().last() == Some(wanted) {
-            return Some(unescaped(value));
+        jaas = jaas.trim_start();
+        if jaas.is_empty() {
+            return options;
+        } else if let Some(rest) = after_comment(jaas).or_else(|| jaas.strip_prefix(';')) {
+            jaas = rest;
+        } else if let Some(rest) = jaas.strip_prefix('=').filter(|_| !is_value) {
+            (jaas, is_value) = (rest, true);
+        } else if std::mem::take(&mut is_value) {
+            options.insert(name.clone(), take_word(&mut jaas, ";"));
+        } else {
+            name = take_word(&mut jaas, ";=");
         }
-        jaas = rest;
     }
+}
+
+fn after_comment(jaas: &str) -> Option<&str> {
+    let after = |(start, end)| Some(jaas.strip_prefix(start)?.split_once(end).map_or("", |(_, rest)| rest));
+    [("/*", "*/"), ("//", "\n")].into_iter().find_map(after)
+}
+
+/// Takes a text in quotes, or one up to a space or a separator.
+fn take_word(jaas: &mut &str, separators: &str) -> String {
+    let quote = jaas.chars().next().filter(|first| ['"', '\''].contains(first));
+    let quotes = usize::from(quote.is_some());
+    let (text, mut is_escaped) = (jaas.split_at(quotes).1, false);
+    let ends = |letter: char| {
+        !std::mem::replace(&mut is_escaped, false) && {
+            is_escaped = letter == '\\';
+            quote.map_or(separators.contains(letter) || letter.is_whitespace(), |quote| letter == quote)
+        }
+    };
+    let (word, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+    *jaas = rest.get(quotes..).unwrap_or_default();
+    unescaped(word)
 }
 
 fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, String> {
@@ -92,11 +111,14 @@ fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, 
     }
     let mut login = MirrorLogin { tls: protocol.ends_with("SSL"), ..MirrorLogin::default() };
     if protocol.starts_with("SASL") {
-        let jaas = take(&["sasl.jaas.config"]).unwrap_or_default();
+        let mut jaas = options(&take(&["sasl.jaas.config"]).unwrap_or_default());
+        if jaas.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return Err("a mirror cannot log in with a delegation token; give it a user with a password".to_owned());
+        }
         login.mechanism =
             take(&["sasl.mechanisms", "sasl.mechanism"]).ok_or("it has no sasl.mechanism")?.to_ascii_uppercase();
-        login.user = take(&["sasl.username"]).or_else(|| option(&jaas, "username")).unwrap_or_default();
-        login.password = take(&["sasl.password"]).or_else(|| option(&jaas, "password")).unwrap_or_default();
+        login.user = take(&["sasl.username"]).or_else(|| jaas.remove("username")).unwrap_or_default();
+        login.password = take(&["sasl.password"]).or_else(|| jaas.remove("password")).unwrap_or_default();
     }
     if login.tls {
         let algorithm = take(&["ssl.endpoint.identification.algorithm"]);
@@ -149,5 +171,14 @@ mod tests {
         assert_eq!((java.tls, java.user.as_str(), java.password.as_str()), (true, "ann", "x username=y;"));
         assert_eq!(java, c);
         assert_eq!(parse("sasl.password=a\\n\\\nnext=1")["sasl.password"], "a\\n\\");
+    }
+
+    #[test]
+    fn comments_and_repeated_options_are_read_as_java_reads_them() {
+        let head = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=a.Module required";
+        let password = |options| take_login(&mut parse(&format!("{head} {options}"))).map(|login| login.password);
+        assert_eq!(password("/* password='old' */ password='/*new*/'; // password=no").unwrap(), "/*new*/");
+        assert_eq!(password("password=old password = new==;").unwrap(), "new==");
+        assert!(password("password=x tokenauth=\"true\";").unwrap_err().contains("delegation token"));
     }
 }

@@ -1,9 +1,10 @@
 //! The calls to the leaders of a source's partitions: offsets, batches and sizes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use highwater_service::FetchTopic;
-use highwater_service::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult};
+use highwater_service::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult, Trouble};
 use highwater_types::{Offset, ProducerId};
 
 use super::checked;
@@ -16,6 +17,8 @@ const CONSUMER: i32 = -1;
 const READ_COMMITTED: i8 = 1;
 /// The part of a fetch that one partition may fill, so that the others are stored beside it.
 const PARTITION_BYTES_MAX: usize = 4 << 20;
+/// The longest wait for a quota within one call.
+const THROTTLE_MAX: Duration = Duration::from_secs(5);
 
 type Answered<T> = Vec<(FetchTopic, Vec<(i32, SourceResult<T>)>)>;
 
@@ -127,8 +130,12 @@ impl Connection {
             },
             |body| read_fetch(body, version),
         );
-        let (code, answered) = answered.await?;
-        checked(code).map(|()| in_order(from.iter().map(|(place, _)| place), has_ids, answered))
+        let (throttle, code, answered) = answered.await?;
+        checked(code)?;
+        if answered.is_empty() && !throttle.is_zero() {
+            return wait_for_quota(throttle, from.len()).await;
+        }
+        Ok(in_order(from.iter().map(|(place, _)| place), has_ids, answered))
     }
 
     pub(super) async fn log_sizes(&mut self, places: &[Place]) -> SourceResult<Vec<SourceResult<u64>>> {
@@ -156,8 +163,17 @@ impl Connection {
     }
 }
 
-fn read_fetch(body: &mut Reader, version: i16) -> Result<(i16, Answered<Fetched>), Malformed> {
-    let (_throttle, code, _session) = (body.i32()?, body.i16()?, body.i32()?);
+/// Beyond a quota, a broker answers without partitions, and does not read from the connection for the time that it names.
+/// If that is too long to wait, the whole call fails, so that the connection is not kept.
+async fn wait_for_quota(throttle: Duration, partitions: usize) -> SourceResult<Vec<SourceResult<Fetched>>> {
+    tokio::time::sleep(throttle.min(THROTTLE_MAX)).await;
+    let error = Trouble::Throttled.with("the login has exceeded its quota");
+    if throttle <= THROTTLE_MAX { Ok(vec![Err(error); partitions]) } else { Err(error) }
+}
+
+fn read_fetch(body: &mut Reader, version: i16) -> Result<(Duration, i16, Answered<Fetched>), Malformed> {
+    let (throttle_ms, code, _session) = (body.i32()?, body.i16()?, body.i32()?);
+    let throttle = Duration::from_millis(throttle_ms.try_into().unwrap_or(0));
     let partition = |body: &mut Reader| {
         let (number, code, marks) = (body.i32()?, body.i16()?, [body.i64()?, body.i64()?, body.i64()?]);
         let aborted = body.nullable_array(|body| {
@@ -176,5 +192,5 @@ fn read_fetch(body: &mut Reader, version: i16) -> Result<(i16, Answered<Fetched>
         };
         Ok((number, checked(code).and(fetched)))
     };
-    Ok((code, body.structs(|body| Ok((body.topic(version >= 13)?, body.structs(partition)?)))?))
+    Ok((throttle, code, body.structs(|body| Ok((body.topic(version >= 13)?, body.structs(partition)?)))?))
 }

@@ -41,7 +41,7 @@ async fn ask(broker: &mut Connection, call: usize) -> SourceResult<usize> {
 
 /// Makes a call to a broker that sends these bytes, and then ends the connection.
 fn exchange(sent: &[u8], call: usize, login: &SourceLogin) -> SourceResult<usize> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap().block_on(async {
         let (ours, mut theirs) = UnixStream::pair().unwrap();
         theirs.write_all(sent).await.unwrap();
         theirs.shutdown().await.unwrap();

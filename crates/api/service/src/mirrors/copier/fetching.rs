@@ -66,8 +66,16 @@ struct Brought {
     at: Offset,
     translated: Translated,
     log_start: Offset,
-    /// `None` if the source has only told where its log begins.
+    /// `None` if the source has not told it.
     source_end: Option<Offset>,
+}
+
+impl Brought {
+    /// No batch, and the place where the next fetch begins.
+    fn nothing(cursor: Cursor) -> Self {
+        let (at, translated) = (cursor.next, Translated { cursor, ..Translated::default() });
+        Self { at, translated, log_start: Offset::ZERO, source_end: None }
+    }
 }
 
 enum Setback {
@@ -256,6 +264,7 @@ async fn fetch(
                 let translated = translate(cursor, &fetched, rules, now).map_err(Setback::Final)?;
                 Ok(Brought { at, translated, log_start, source_end })
             }
+            (Err(error), wanted) if error.kind == Trouble::Throttled => Ok(Brought::nothing(wanted.cursor)),
             (Err(error), wanted) => match (error.kind == Trouble::OutOfRange).then(|| ranges.next()).flatten() {
                 Some((Ok(start), Ok(end))) => move_into_range(wanted, start, end).ok_or(Setback::Passing(error))?,
                 _ => Err(Setback::Passing(error)),
@@ -288,13 +297,7 @@ fn move_into_range(
     } else if next < start && !may_skip {
         format!("the source has deleted the offsets {next} to {} before they were copied", start.saturating_sub(1))
     } else {
-        let translated = Translated { cursor: Cursor { from: start, check: None, ..cursor }, ..Translated::default() };
-        return (cursor.from < start).then_some(Ok(Brought {
-            at: next,
-            translated,
-            log_start: Offset::ZERO,
-            source_end: None,
-        }));
+        return (cursor.from < start).then_some(Ok(Brought::nothing(Cursor { from: start, check: None, ..cursor })));
     };
     Some(Err(Setback::Final(Stop { reason, is_skippable: next <= end })))
 }

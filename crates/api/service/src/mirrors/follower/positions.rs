@@ -14,7 +14,7 @@ use highwater_types::{ErrorCode, Timestamp, TopicName};
 
 use super::GroupReport;
 use crate::Service;
-use crate::mirrors::survey::Survey;
+use crate::mirrors::survey::{Selection, Survey};
 use crate::mirrors::{Position, SourceResult, Trouble};
 
 /// An unchanged position is checked again after this time, because it expires here while its group has no members.
@@ -25,6 +25,8 @@ const SPLIT_MS: u64 = 30_000;
 const READING_MS: u64 = 6_000;
 
 type Partition = (String, u32);
+/// A group with its positions.
+type Found = SourceResult<(String, Vec<Position>)>;
 
 #[derive(Default)]
 pub(super) struct Positions(BTreeMap<String, Group>);
@@ -73,18 +75,12 @@ impl Positions {
             ends.extend(topic.partitions.iter().map(|it| ((topic.name.clone(), it.partition), it.copied)));
         }
         let began = service.clock.now();
-        let reads: Vec<_> = survey
-            .groups()
-            .await
-            .into_iter()
-            .map(|(address, groups)| read(survey, address, groups, is_final))
-            .collect();
-        let groups: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        let groups = self.read_all(survey, is_final).await;
         // A source leaves out the positions in a topic that the login may no longer describe.
         let listed_topics = groups.iter().flatten().flat_map(|(_, positions)| positions).map(|it| it.topic.as_str());
         let topics = self.0.values().flat_map(Group::topics).chain(listed_topics).collect();
         let skipped = skipped_topics(service, survey, topics).await?;
-        let (mut result, mut listed) = (Ok(()), BTreeSet::new());
+        let (mut result, mut listed) = (survey.layout.check_coordinators(), BTreeSet::new());
         for found in groups {
             let (name, mut positions) = match found {
                 Ok(found) => found,
@@ -103,6 +99,25 @@ impl Positions {
         }
         self.0.retain(|name, _| result.is_err() || listed.contains(name));
         result.and(skipped.into_values().try_for_each(|outcome| outcome))
+    }
+
+    /// Reads the groups that the brokers list, and those that they have listed before.
+    async fn read_all(&self, survey: &Survey<'_>, is_final: bool) -> Vec<Found> {
+        let lists = survey.groups().await;
+        let reads: Vec<_> =
+            lists.into_iter().map(|(address, groups)| read(survey, address, groups, is_final)).collect();
+        let mut groups: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        let listed: Option<BTreeSet<_>> = groups.iter().map(|found| Some(found.as_ref().ok()?.0.clone())).collect();
+        let (Some(listed), selection) = (listed, Selection::of(&survey.mirror.config.groups)) else { return groups };
+        for (name, group) in &self.0 {
+            if !listed.contains(name) && !group.has_moved && !group.seen.is_empty() && selection.has(name) {
+                groups.extend(read_unlisted(survey, name, is_final).await);
+                if groups.last().is_some_and(Result::is_err) {
+                    break;
+                }
+            }
+        }
+        groups
     }
 
     /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
@@ -131,12 +146,7 @@ impl Positions {
 }
 
 /// Reads the positions of the groups of one broker.
-async fn read(
-    survey: &Survey<'_>,
-    address: &str,
-    groups: SourceResult<Vec<String>>,
-    is_final: bool,
-) -> Vec<SourceResult<(String, Vec<Position>)>> {
+async fn read(survey: &Survey<'_>, address: &str, groups: SourceResult<Vec<String>>, is_final: bool) -> Vec<Found> {
     let (mut found, groups) = match groups {
         Ok(groups) => (Vec::new(), groups),
         Err(error) => return vec![Err(error)],
@@ -152,6 +162,21 @@ async fn read(
         }
     }
     found
+}
+
+/// Asks every broker for a group, because the lists also leave out one that has no coordinator. Returns `None` if its
+/// coordinator confirms that it is deleted.
+async fn read_unlisted(survey: &Survey<'_>, group: &str, is_final: bool) -> Option<Found> {
+    let mut failure = Trouble::Moved.with(survey.link.cleaned(&format!("group '{group}' has no coordinator")));
+    for address in survey.layout.brokers.values() {
+        match read(survey, address, Ok(vec![group.to_owned()]), is_final).await.pop()? {
+            Ok((_, positions)) if positions.is_empty() => return None,
+            Ok(found) => return Some(Ok(found)),
+            Err(error) if error.kind == Trouble::Moved => {}
+            Err(error) => failure = error,
+        }
+    }
+    Some(Err(failure))
 }
 
 /// Returns those of some copies whose positions are left out in this round: they are stopped, the source does not show them,

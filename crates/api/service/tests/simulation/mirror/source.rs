@@ -47,6 +47,10 @@ pub struct State {
     pub fault_percent: u64,
     /// The numbers of finished jobs before each step.
     pub steps: Vec<[usize; 2]>,
+    /// While this is false, no broker lists the group or has its positions.
+    pub has_coordinator: bool,
+    /// Whether the login may describe `__consumer_offsets`.
+    pub shows_coordinators: bool,
     dice: Dice,
 }
 
@@ -111,7 +115,14 @@ impl Log {
 
 impl Source {
     pub fn new(dice: Dice) -> Self {
-        Self(Arc::new(Mutex::new(State { logs: Default::default(), fault_percent: 0, steps: Vec::new(), dice })))
+        Self(Arc::new(Mutex::new(State {
+            logs: Default::default(),
+            fault_percent: 0,
+            steps: Vec::new(),
+            has_coordinator: true,
+            shows_coordinators: true,
+            dice,
+        })))
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -159,6 +170,10 @@ impl Connection {
         })
     }
 
+    fn coordinates(&self, state: &State) -> bool {
+        self.1 == 0 && state.has_coordinator
+    }
+
     fn leads(&self, log: &Log) -> bool {
         usize::try_from(log.epoch % 2) == Ok(self.1)
     }
@@ -176,7 +191,11 @@ impl Broker for Connection {
             let leaders = state.logs.iter().map(|log| (log.epoch % 2, log.epoch)).collect();
             let topic = TopicLayout { id: Some(TopicId::from_bytes([7; 16])), leaders, ..TopicLayout::default() };
             let brokers = (0..).zip(ADDRESSES.map(str::to_owned)).collect();
-            Layout { cluster: "kafka".to_owned(), brokers, topics: [(TOPIC.to_owned(), Ok(topic))].into() }
+            let leaders = vec![(if state.has_coordinator { 0 } else { -1 }, 0)];
+            let internal = TopicLayout { is_internal: true, leaders, ..TopicLayout::default() };
+            let internal = state.shows_coordinators.then(|| ("__consumer_offsets".to_owned(), Ok(internal)));
+            let topics = internal.into_iter().chain([(TOPIC.to_owned(), Ok(topic))]).collect();
+            Layout { cluster: "kafka".to_owned(), brokers, topics }
         })
     }
 
@@ -191,6 +210,9 @@ impl Broker for Connection {
         _: FetchLimits,
     ) -> SourceCall<'a, Vec<SourceResult<Fetched>>> {
         self.answer(|state| {
+            if state.dice.percent(state.fault_percent) {
+                return vec![Err(Trouble::Throttled.with("the login has exceeded its quota")); from.len()];
+            }
             let count = *state.dice.pick(&[1, 3, 100]);
             from.iter().map(|(place, from)| self.led(state, place)?.read(*from, count)).collect()
         })
@@ -205,7 +227,7 @@ impl Broker for Connection {
     }
 
     fn groups(&mut self) -> SourceCall<'_, Vec<String>> {
-        self.answer(|_| Vec::from_iter((self.1 == 0).then(|| GROUP.to_owned())))
+        self.answer(|state| Vec::from_iter(self.coordinates(state).then(|| GROUP.to_owned())))
     }
 
     fn positions<'a>(&'a mut self, _: &'a str, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
@@ -215,7 +237,10 @@ impl Broker for Connection {
             offset: log.position,
             metadata: String::new(),
         };
-        self.answer(|state| Ok((0..).zip(&state.logs).map(position).collect()))
+        self.answer(|state| match self.coordinates(state) {
+            true => Ok((0..).zip(&state.logs).map(position).collect()),
+            false => Err(Trouble::Moved.with("the broker does not coordinate the group")),
+        })
     }
 
     fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>> {
