@@ -76,12 +76,11 @@ const READ: [&str; 16] = [
     "routing_key",
     "metadata",
 ];
+/// The properties of a virtual host that are carried over, from feature level 17 on.
+const SETTINGS: [&str; 3] = ["description", "tags", "default_queue_type"];
 const SET_ALONE: &str = "set it with PUT /api/vhosts/NAME, which needs feature level 17";
-/// The properties of a virtual host in RabbitMQ, with what to do where they are not carried over.
-const OF_VHOST: [(&str, &str); 6] = [
-    ("description", SET_ALONE),
-    ("tags", SET_ALONE),
-    ("default_queue_type", SET_ALONE),
+/// Its other properties in RabbitMQ, with what to do instead.
+const OF_VHOST: [(&str, &str); 3] = [
     ("limits", "virtual hosts have no limits of their own; limit their users with 'highwater quota set'"),
     ("tracing", "there is no firehose; copy messages to a topic with 'highwater exchange bind --topic'"),
     ("protected_from_deletion", "whoever may alter the cluster can delete it; see 'highwater acl list'"),
@@ -101,7 +100,8 @@ impl SkippedDefinitions {
     /// Adds the properties of a virtual host, apart from its settings if it `has_settings`.
     pub fn add_vhost(&mut self, name: &str, Fields(fields): &Fields, has_settings: bool) {
         let is_set = |value: &Value| !is_blank(value) && !DEFAULTS.iter().any(|default| value == default);
-        for (property, advice) in OF_VHOST.into_iter().filter(|(_, advice)| !has_settings || *advice != SET_ALONE) {
+        let settings = SETTINGS.into_iter().filter(|_| !has_settings).map(|setting| (setting, SET_ALONE));
+        for (property, advice) in settings.chain(OF_VHOST) {
             let nested = fields.get("metadata").and_then(|metadata| metadata.get(property));
             if fields.get(property).into_iter().chain(nested).any(is_set) {
                 self.add(&format!("{property} of vhost '{name}'"), advice);
@@ -111,7 +111,9 @@ impl SkippedDefinitions {
 
     /// Adds the unknown fields of one definition. A misspelled `durable` would otherwise cost messages.
     pub(super) fn add_fields(&mut self, place: &str, Fields(fields): &Fields) {
-        let is_known = |name: &str| READ.contains(&name) || OF_VHOST.iter().any(|(known, _)| *known == name);
+        let is_known = |name: &str| {
+            READ.contains(&name) || SETTINGS.contains(&name) || OF_VHOST.iter().any(|(known, _)| *known == name)
+        };
         for (name, _) in fields.iter().filter(|(name, value)| !is_known(name) && !is_blank(value)) {
             self.add(&format!("field '{name}' of {place}"), "this is not a known field; check its spelling");
         }
