@@ -14,6 +14,10 @@ fix:
     cargo fmt --all
     cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
+# generate the Rust code again after a change in proto/
+proto:
+    HIGHWATER_UPDATE_SCRIPTS=1 cargo test --locked -p highwater-proto --test generated
+
 # check the formatting
 format-check:
     cargo fmt --all --check

@@ -15,7 +15,7 @@ use tonic_prost::ProstCodec;
 pub mod v1 {
     #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
     #![allow(clippy::unwrap_used, clippy::indexing_slicing, unused_qualifications)]
-    tonic::include_proto!("highwater.v1");
+    include!("../generated/highwater.v1.rs");
 }
 
 /// The API between nodes, except for the messages of Raft, which the broker encodes by hand.
@@ -34,7 +34,7 @@ pub mod internal {
     pub mod v1 {
         #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
         #![allow(clippy::unwrap_used, clippy::indexing_slicing, unused_qualifications)]
-        tonic::include_proto!("highwater.internal.v1");
+        include!("../generated/highwater.internal.v1.rs");
     }
 }
 
@@ -42,7 +42,7 @@ pub mod internal {
 pub mod methods {
     #![allow(missing_docs)]
     use super::{Method, v1};
-    include!(concat!(env!("OUT_DIR"), "/methods.rs"));
+    include!("../generated/methods.rs");
 }
 
 /// A method of the API, with the types of its request and its answer.
@@ -88,7 +88,7 @@ pub fn is_read_only(path: &str) -> bool {
 }
 
 /// The compiled descriptors of the API, for gRPC server reflection.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/highwater.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/highwater.bin");
 
 /// Name of the trailing metadata in which a failed unary call carries an encoded [`v1::Error`].
 pub const ERROR_METADATA_KEY: &str = "highwater-error-bin";

@@ -1,27 +1,33 @@
-//! Generates the gRPC code, and a table of the API's methods. Uses protox to parse the `.proto` files, so `protoc` need
-//! not be installed.
-
-#![allow(clippy::disallowed_methods, reason = "a build script writes the generated files")]
+//! Checks that `generated` has the gRPC code and the table of methods for the `.proto` files. They are committed, so
+//! that neither the program nor a user of the client has to build a generator. `just proto` writes them.
+#![allow(clippy::disallowed_methods, reason = "reads and writes the source tree")]
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-/// The folders that may contain the `.proto` files. The first is a copy in the published crate and a symbolic link in the
-/// source tree. The second is the target of that link, for checkouts without symbolic links.
-const ROOTS: [&str; 2] = ["proto", "../../../proto"];
+#[test]
+fn the_generated_code_is_current() -> Result<(), Box<dyn Error>> {
+    let (here, fresh) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir()?);
+    generate(&here.join("../../../proto"), fresh.path())?;
+    for file in fs::read_dir(&fresh)? {
+        let name = file?.file_name();
+        let (stored, content) = (here.join("generated").join(&name), fs::read(fresh.path().join(&name))?);
+        if env::var_os("HIGHWATER_UPDATE_SCRIPTS").is_some() {
+            fs::write(&stored, &content)?;
+        }
+        assert!(fs::read(&stored)? == content, "{} is out of date; run `just proto`", stored.display());
+    }
+    Ok(())
+}
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let root = ROOTS.into_iter().find(|root| Path::new(root).join("highwater").is_dir());
-    let root = root.ok_or("there is no folder with the .proto files")?;
-    println!("cargo:rerun-if-changed={root}");
+fn generate(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
     let public = ["common", "produce", "read", "admin", "group", "queue", "routing", "operator", "mirror"]
         .map(|name| format!("highwater/v1/{name}.proto"));
     let descriptors = protox::compile(public, [root])?;
-    let out = env::var("OUT_DIR")?;
     // Server reflection returns these descriptors. The internal API between nodes is not part of them.
-    fs::write(Path::new(&out).join("highwater.bin"), prost::Message::encode_to_vec(&descriptors))?;
+    fs::write(out.join("highwater.bin"), prost::Message::encode_to_vec(&descriptors))?;
     let mut methods = String::new();
     for file in &descriptors.file {
         for service in &file.service {
@@ -34,12 +40,13 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
         }
     }
-    fs::write(Path::new(&out).join("methods.rs"), methods)?;
+    fs::write(out.join("methods.rs"), methods)?;
     let internal = protox::compile(["highwater/internal/v1/control.proto"], [root])?;
     for descriptors in [descriptors, internal] {
         tonic_prost_build::configure()
             // Decode bytes fields as slices of the receive buffer, to avoid copying batches.
             .bytes(".")
+            .out_dir(out)
             .compile_fds(descriptors)?;
     }
     Ok(())
