@@ -1,6 +1,7 @@
 """TLS, SASL and ACLs, against a real Kafka that gives the mirror only the permissions that the manual names."""
 
 import json
+import subprocess
 
 import pytest
 from confluent_kafka.admin import (
@@ -16,6 +17,7 @@ from confluent_kafka.admin import (
 )
 
 from apache import PASSWORD
+from mirror import Mirror
 from nodes import until
 from topics import results
 from users import AUDITED, audited, require_logins
@@ -113,7 +115,7 @@ def test_a_topic_that_is_denied_holds_up_no_other(kafka, mirror, name, tmp_path)
     for topic in (name, f"{name}-denied"):
         kafka.create(topic)
     source, options = login(kafka, tmp_path, "PLAIN")
-    assert "the login may not describe it" in mirror.create(source, f"{options} --topic hidden")
+    assert "does not list such a topic; the login" in mirror.create(source, f"{options} --topic hidden")
     mirror.reach(0, topic=f"{name}-denied")
     results(kafka.admin.create_acls([rule("mirror", "ALL", "TOPIC", f"{name}-denied", permission="DENY")]))
     assert "allow Read" in mirror.problem(f"cannot copy topic '{name}-denied'")
@@ -139,3 +141,37 @@ def test_a_group_that_is_denied_leaves_the_others_current(kafka, mirror, name, t
     results(kafka.admin.create_acls([rule("mirror", "ALL", "GROUP", denied, permission="DENY")]))
     assert "exclude" in mirror.problem(f"group '{denied}'")
     until("the other is newer", lambda: (it := mirror.groups())[name]["age_ms"] + 5_000 < it[denied]["age_ms"])
+
+
+@pytest.mark.usefixtures("target")
+def test_a_group_that_is_hidden_holds_up_a_promotion_also_after_a_restart(kafka, start, name, tmp_path):
+    mirror, hiding = Mirror(start(1), name), [("GROUP", name), ("BROKER", "kafka-cluster")]
+    kafka.create(name)
+    kafka.commit(name, name, 0)
+    mirror.create(*login(kafka, tmp_path, "PLAIN"))
+    until("the group is copied", mirror.groups)
+    denials = [rule("mirror", "DESCRIBE", *resource, permission="DENY") for resource in hiding]
+    results(kafka.admin.create_acls(denials))
+    mirror.nodes.restart()
+    assert f"group '{name}'" in mirror.run("promote", "--timeout 8s", fails=True)
+    mirror.run("update", f"--exclude-group {name}")
+    mirror.run("promote")
+    of_cluster = (ResourceType.BROKER, None, ResourcePatternType.ANY, None, None, AclOperation.ANY)
+    results(kafka.admin.delete_acls([AclBindingFilter(*of_cluster, AclPermissionType.DENY)]))
+
+
+def test_a_client_certificate_from_kafkas_guides_is_accepted(kafka, mirror, name, tmp_path):
+    # Without extensions, OpenSSL before 3.2 writes version 1.
+    signer = f"-CA {kafka.certs}/client-authority.crt -CAkey {kafka.certs}/client-authority.key -set_serial 1"
+    for line in (
+        "req -newkey rsa:2048 -nodes -keyout key -subj /CN=mirror -out csr",
+        f"x509 -req -in csr {signer} -out crt",
+    ):
+        subprocess.run(["openssl", *line.split()], cwd=tmp_path, check=True, capture_output=True)
+    source, properties = login(kafka, tmp_path, None), tmp_path / "client.properties"
+    properties.write_text(f"{properties.read_text()}\nssl.key.location={tmp_path}/key")
+    assert "another key" in mirror.create(*source, fails=True)
+    properties.write_text(f"{properties.read_text()}\nssl.certificate.location={tmp_path}/crt")
+    kafka.create(name)
+    assert name in mirror.create(*source)
+    mirror.reach(0)

@@ -2,13 +2,19 @@
 
 use std::sync::Arc;
 
+use rustls::AlertDescription::{
+    BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown, UnknownCA,
+};
 use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
+use crate::certificate::Certificate;
 use crate::connector::{open, server_name};
+use crate::files::KEY_KINDS;
 use crate::validity::{NodeTime, ServerVerifier};
 use crate::{ConnectError, Stream, configs, refusal};
 
@@ -51,12 +57,35 @@ impl ForeignTls {
         if trust.certificate.is_empty() {
             return Ok(Self(Arc::new(builder.with_no_client_auth())));
         }
-        let key = PrivateKeyDer::from_pem_slice(trust.key.as_bytes());
-        let key =
-            key.map_err(|_| "the client certificate has no private key; give one in PEM that is not encrypted")?;
-        let config = builder.with_client_auth_cert(read(trust.certificate), key);
-        Ok(Self(Arc::new(config.map_err(|error| format!("the client certificate cannot be used: {error}"))?)))
+        let certified = certified(read(trust.certificate), trust.key)?;
+        Ok(Self(Arc::new(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified))))))
     }
+}
+
+/// Joins a chain and its key. The library's own check refuses X.509 version 1, which Kafka accepts.
+fn certified(chain: Vec<CertificateDer<'static>>, key: &str) -> Result<CertifiedKey, String> {
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
+    let key = key.map_err(|_| "the client certificate has no private key; give one in PEM that is not encrypted")?;
+    let key = configs::provider().key_provider.load_private_key(key);
+    let key = key.map_err(|_| format!("the client's kind of key is not supported; use {KEY_KINDS}"))?;
+    let own = chain.first().and_then(|first| Certificate::parse(first).ok());
+    let Certificate(own) = own.ok_or("the client certificate is not valid; give one in PEM")?;
+    if key.public_key().is_some_and(|public| public.as_ref() != own.key_info) {
+        return Err("the client certificate belongs to another key; put it before its CA certificates".to_owned());
+    }
+    Ok(CertifiedKey::new(chain, key))
+}
+
+/// Explains a failed read if the server has refused the client's certificate, which TLS 1.3 reports only then.
+pub fn refused_certificate(error: &std::io::Error) -> Option<String> {
+    let rustls::Error::AlertReceived(alert) = error.get_ref()?.downcast_ref()? else { return None };
+    [BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown, UnknownCA].contains(alert).then(
+        || {
+            format!(
+                "it needs a valid client certificate from a CA that it trusts, with the intermediate ones ({alert:?})"
+            )
+        },
+    )
 }
 
 /// Connects to HOST:PORT.

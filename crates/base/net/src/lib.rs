@@ -38,7 +38,7 @@ pub use acceptor::Acceptor;
 pub use certificate::CertificateError;
 pub use connector::{ConnectError, Connector};
 pub use files::{KeyFiles, TlsError, TlsFiles};
-pub use foreign::{ForeignTls, ForeignTrust, connect_foreign};
+pub use foreign::{ForeignTls, ForeignTrust, connect_foreign, refused_certificate};
 pub use log_once::LogOnce;
 pub use places::{Place, Places, Pool};
 pub use port::{Port, Trust};

@@ -146,7 +146,9 @@ impl Service {
 
 /// Lists the patterns that select nothing. A source does not show what the login may not describe.
 fn unmatched(kind: &str, patterns: &Patterns, names: &[String]) -> Vec<v1::MirrorOmission> {
-    let (all, reason) = (["*".to_owned()], format!("the source has no such {kind}, or the login may not describe it"));
+    let unless = if kind == "group" { " whose coordinator is up" } else { "" };
+    let (all, reason) =
+        (["*".to_owned()], format!("the source has no such {kind}{unless}, or the login may not describe it"));
     let included = if patterns.included.is_empty() { &all[..] } else { &patterns.included };
     let selects_nothing = |pattern: &&String| {
         let selection = Selection::of(&Patterns { included: vec![String::clone(pattern)], excluded: Vec::new() });

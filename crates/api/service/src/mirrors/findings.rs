@@ -14,6 +14,8 @@ use crate::Service;
 
 /// A failure is reported once it has lasted longer than an election on either side.
 const TROUBLE_MS: u64 = 8_000;
+/// A quota regularly holds a mirror back for about ten seconds.
+const THROTTLED_MS: u64 = 30_000;
 /// The lag from which a mirror gets a notice.
 const LAG_MS: u64 = 60_000;
 /// The most problems of one mirror.
@@ -34,7 +36,7 @@ pub(super) const fn advice(kind: Trouble) -> &'static str {
              can also be left out with `highwater mirror update --exclude-group`"
         }
         Trouble::Moved | Trouble::OutOfRange => "check the leaders and coordinators of the source",
-        Trouble::Throttled => "raise the quota of the login at the source",
+        Trouble::Throttled => "at the source, raise consumer_byte_rate or request_percentage for the login",
         Trouble::Invalid => "check the address, and that the source is Kafka 2.1 or later, or Highwater",
         Trouble::Reverted => {
             "check the address; if the source was restored, keep the copies with `highwater mirror failover`, or delete the \
@@ -54,7 +56,11 @@ fn problem(mirror: &Mirror, text: &str, advice: impl Into<String>) -> v1::Proble
 
 /// Returns the problems that only this node knows.
 pub(super) fn of_node(board: &Board, image: &MetadataImage, mirror: &Mirror, now: Timestamp) -> Vec<v1::Problem> {
-    let is_due = |since: &Timestamp, kind| kind == Trouble::Login || now.ms_since(*since) >= TROUBLE_MS;
+    let is_due = |since: &Timestamp, kind| match kind {
+        Trouble::Login => true,
+        Trouble::Throttled => now.ms_since(*since) >= THROTTLED_MS,
+        _ => now.ms_since(*since) >= TROUBLE_MS,
+    };
     let mut troubles: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (id, progress) in &board.partitions {
         if let Some(topic) = image

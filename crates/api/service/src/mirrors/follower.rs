@@ -61,6 +61,20 @@ impl GroupReport {
     }
 }
 
+impl Report {
+    /// Returns what holds up a promotion, also before a round has ended.
+    pub(super) fn waits_for(&self, image: &MetadataImage, mirror: &Mirror) -> String {
+        match self.waits_for.is_empty() && is_promoting(image, mirror) {
+            true => "an answer of the source".to_owned(),
+            false => self.waits_for.clone(),
+        }
+    }
+}
+
+fn is_promoting(image: &MetadataImage, mirror: &Mirror) -> bool {
+    mirror.phase == Phase::Promoting || image.mirrored_topics(&mirror.name).any(|(_, it)| it.stage == Stage::Promoting)
+}
+
 #[derive(Default)]
 struct Follower {
     report: Report,
@@ -119,10 +133,8 @@ impl Follower {
     async fn round(&mut self, service: &Service, image: &MetadataImage, mirror: &Mirror) -> SourceResult<()> {
         let link = service.mirrors.link(mirror);
         let stages: Vec<Stage> = image.mirrored_topics(&mirror.name).map(|(_, copy)| copy.stage).collect();
-        let is_promoting = mirror.phase == Phase::Promoting || stages.contains(&Stage::Promoting);
-        if is_promoting {
-            "an answer of the source".clone_into(&mut self.report.waits_for);
-        }
+        let is_promoting = is_promoting(image, mirror);
+        self.report.waits_for.clear();
         let (layout, address) = link.layout(None).await?;
         let survey = Survey { link: &link, mirror, image, layout: &layout, address: &address };
         // The ends come first, so that the positions and definitions are at least as new.
@@ -145,7 +157,7 @@ impl Follower {
         match is_promoting {
             true => self.promote(service, &survey, &status, result).await,
             false => {
-                (self.quiet, self.report.waits_for) = (None, String::new());
+                self.quiet = None;
                 result
             }
         }

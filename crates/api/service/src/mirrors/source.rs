@@ -180,7 +180,10 @@ impl Layout {
     pub(super) fn check_coordinators(&self) -> SourceResult<()> {
         let mut leaders = self.topics.get(POSITIONS_TOPIC).into_iter().flatten().flat_map(|topic| &topic.leaders);
         match leaders.position(|(leader, _)| !self.brokers.contains_key(leader)) {
-            Some(partition) => Err(moved(&format!("has no leader for partition {partition} of {POSITIONS_TOPIC}"))),
+            Some(partition) => Err(moved(&format!(
+                "has no leader for partition {partition} of {POSITIONS_TOPIC}, so its list of groups is incomplete; a \
+                 mirror whose --group options name each group in full needs no list"
+            ))),
             None => Ok(()),
         }
     }

@@ -96,7 +96,7 @@ impl Service {
             groups_age_ms: report.and_then(|it| it.complete_at).map(|at| now.ms_since(at)),
             omissions: report.iter().flat_map(|it| &it.omissions).take(LISTED_MAX).cloned().collect(),
             problems: findings::of_node(&board, image, mirror, now),
-            waits_for: report.map(|it| it.waits_for.clone()).unwrap_or_default(),
+            waits_for: report.map(|it| it.waits_for(image, mirror)).unwrap_or_default(),
             ..Default::default()
         }
     }

@@ -29,6 +29,11 @@ impl Selection {
     }
 }
 
+/// Returns whether a pattern names one topic or group in full.
+pub(super) fn is_name(pattern: &str) -> bool {
+    !pattern.contains(['*', '?'])
+}
+
 pub(super) fn omission(kind: &str, name: impl Into<String>, reason: impl Into<String>) -> v1::MirrorOmission {
     v1::MirrorOmission { kind: kind.to_owned(), name: name.into(), reason: reason.into() }
 }

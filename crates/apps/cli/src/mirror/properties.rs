@@ -87,7 +87,7 @@ fn after_comment(jaas: &str) -> Option<&str> {
     [("/*", "*/"), ("//", "\n")].into_iter().find_map(after)
 }
 
-/// Takes a text in quotes, or one up to a space or a separator.
+/// Takes a text in quotes, or one up to a space, a separator or a comment.
 fn take_word(jaas: &mut &str, separators: &str) -> String {
     let quote = jaas.chars().next().filter(|first| ['"', '\''].contains(first));
     let quotes = usize::from(quote.is_some());
@@ -98,7 +98,8 @@ fn take_word(jaas: &mut &str, separators: &str) -> String {
             quote.map_or(separators.contains(letter) || letter.is_whitespace(), |quote| letter == quote)
         }
     };
-    let (word, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+    let comment = text.find("/*").filter(|_| quote.is_none());
+    let (word, rest) = text.split_at(text.find(ends).into_iter().chain(comment).min().unwrap_or(text.len()));
     *jaas = rest.get(quotes..).unwrap_or_default();
     unescaped(word)
 }
@@ -178,7 +179,7 @@ mod tests {
         let head = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=a.Module required";
         let password = |options| take_login(&mut parse(&format!("{head} {options}"))).map(|login| login.password);
         assert_eq!(password("/* password='old' */ password='/*new*/'; // password=no").unwrap(), "/*new*/");
-        assert_eq!(password("password=old password = new==;").unwrap(), "new==");
+        assert_eq!(password("password=old password = new==/*x*/;").unwrap(), "new==");
         assert!(password("password=x tokenauth=\"true\";").unwrap_err().contains("delegation token"));
     }
 }

@@ -151,6 +151,15 @@ pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: 
             differences
                 .push(format!("topic '{}' is no longer copied; see 'highwater mirror status {name}'", topic.name));
         }
+        if let Some(missing) = topic.lag_records.filter(|missing| *missing > 0) {
+            remark(format_args!(
+                "topic '{}' is {} behind; only the copied ones are compared",
+                topic.name,
+                count(missing, "record")
+            ));
+        } else if topic.lag_records.is_none() && topic.state == "copying" {
+            remark(format_args!("the lag of topic '{}' is unknown; only the copied records are compared", topic.name));
+        }
         for number in topic.partitions.iter().map(|partition| partition.partition) {
             let mut last: Option<MirrorComparison> = None;
             while last.as_ref().is_none_or(|last| last.next < last.until) {

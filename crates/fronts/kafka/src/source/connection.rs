@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::{Bytes, BytesMut};
-use highwater_net::{ConnectError, ForeignTls, ForeignTrust, Stream, connect_foreign};
+use highwater_net::{ConnectError, ForeignTls, ForeignTrust, Stream, connect_foreign, refused_certificate};
 use highwater_runtime::blocking;
 use highwater_service::login::{Mechanism, ScramClient};
 use highwater_service::mirrors::{SourceError, SourceLogin, SourceResult, Trouble};
@@ -150,6 +150,9 @@ async fn tls_of(login: SourceLogin) -> SourceResult<ForeignTls> {
 }
 
 fn broken(error: io::Error) -> SourceError {
+    if let Some(reason) = refused_certificate(&error) {
+        return Trouble::Login.with(reason);
+    }
     match error.kind() {
         io::ErrorKind::UnexpectedEof => Trouble::Unreachable.with("the broker has closed the connection"),
         _ => Trouble::Unreachable.with(error.to_string()),

@@ -80,6 +80,8 @@ impl Brought {
 
 enum Setback {
     Passing(SourceError),
+    /// The next fetch can begin at once, at the same place.
+    Throttled(SourceError, Box<Cursor>),
     Final(Stop),
 }
 
@@ -152,6 +154,10 @@ impl Copier {
             _ if !part.stage.copies() => part.step = Step::Unprepared,
             Ok(brought) => self.start_store(address.to_owned(), key, at, brought),
             Err(Setback::Passing(error)) => self.set_back(key, error),
+            Err(Setback::Throttled(error, cursor)) => {
+                part.step = Step::Idle(cursor);
+                self.note(key.0, |progress| progress.fail(at, error));
+            }
             Err(Setback::Final(stop)) => self.stop(key, stop),
         }
     }
@@ -264,7 +270,9 @@ async fn fetch(
                 let translated = translate(cursor, &fetched, rules, now).map_err(Setback::Final)?;
                 Ok(Brought { at, translated, log_start, source_end })
             }
-            (Err(error), wanted) if error.kind == Trouble::Throttled => Ok(Brought::nothing(wanted.cursor)),
+            (Err(error), wanted) if error.kind == Trouble::Throttled => {
+                Err(Setback::Throttled(error, Box::new(wanted.cursor)))
+            }
             (Err(error), wanted) => match (error.kind == Trouble::OutOfRange).then(|| ranges.next()).flatten() {
                 Some((Ok(start), Ok(end))) => move_into_range(wanted, start, end).ok_or(Setback::Passing(error))?,
                 _ => Err(Setback::Passing(error)),

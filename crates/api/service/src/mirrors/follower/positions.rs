@@ -14,7 +14,7 @@ use highwater_types::{ErrorCode, Timestamp, TopicName};
 
 use super::GroupReport;
 use crate::Service;
-use crate::mirrors::survey::{Selection, Survey};
+use crate::mirrors::survey::{Selection, Survey, is_name};
 use crate::mirrors::{Position, SourceResult, Trouble};
 
 /// An unchanged position is checked again after this time, because it expires here while its group has no members.
@@ -75,12 +75,12 @@ impl Positions {
             ends.extend(topic.partitions.iter().map(|it| ((topic.name.clone(), it.partition), it.copied)));
         }
         let began = service.clock.now();
-        let groups = self.read_all(survey, is_final).await;
+        let groups = self.read_all(service, survey, is_final).await?;
         // A source leaves out the positions in a topic that the login may no longer describe.
         let listed_topics = groups.iter().flatten().flat_map(|(_, positions)| positions).map(|it| it.topic.as_str());
         let topics = self.0.values().flat_map(Group::topics).chain(listed_topics).collect();
         let skipped = skipped_topics(service, survey, topics).await?;
-        let (mut result, mut listed) = (survey.layout.check_coordinators(), BTreeSet::new());
+        let (mut result, mut listed) = (Ok(()), BTreeSet::new());
         for found in groups {
             let (name, mut positions) = match found {
                 Ok(found) => found,
@@ -101,23 +101,33 @@ impl Positions {
         result.and(skipped.into_values().try_for_each(|outcome| outcome))
     }
 
-    /// Reads the groups that the brokers list, and those that they have listed before.
-    async fn read_all(&self, survey: &Survey<'_>, is_final: bool) -> Vec<Found> {
+    /// Reads the groups that the brokers list, and those that they would be expected to list.
+    async fn read_all(&self, service: &Service, survey: &Survey<'_>, is_final: bool) -> SourceResult<Vec<Found>> {
         let lists = survey.groups().await;
         let reads: Vec<_> =
             lists.into_iter().map(|(address, groups)| read(survey, address, groups, is_final)).collect();
         let mut groups: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
         let listed: Option<BTreeSet<_>> = groups.iter().map(|found| Some(found.as_ref().ok()?.0.clone())).collect();
-        let (Some(listed), selection) = (listed, Selection::of(&survey.mirror.config.groups)) else { return groups };
-        for (name, group) in &self.0 {
-            if !listed.contains(name) && !group.has_moved && !group.seen.is_empty() && selection.has(name) {
-                groups.extend(read_unlisted(survey, name, is_final).await);
-                if groups.last().is_some_and(Result::is_err) {
-                    break;
-                }
+        let (Some(listed), patterns) = (listed, &survey.mirror.config.groups) else { return Ok(groups) };
+        let selection = Selection::of(patterns);
+        let is_unlisted = |name: &str| !listed.contains(name) && selection.has(name);
+        let followed = self.0.iter().filter(|(_, group)| !group.has_moved && !group.seen.is_empty());
+        let mut expected: BTreeSet<_> = followed.map(|(name, _)| name.clone()).collect();
+        if is_final {
+            expected.extend(patterns.included.iter().filter(|pattern| is_name(pattern)).cloned());
+            expected.extend(idle_groups(service, survey, &is_unlisted).await?);
+        }
+        expected.retain(|name| is_unlisted(name));
+        for name in expected {
+            groups.extend(read_unlisted(survey, &name, is_final).await);
+            if groups.last().is_some_and(Result::is_err) {
+                return Ok(groups);
             }
         }
-        groups
+        if patterns.included.is_empty() || !patterns.included.iter().all(|pattern| is_name(pattern)) {
+            groups.extend(survey.layout.check_coordinators().err().map(Err));
+        }
+        Ok(groups)
     }
 
     /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
@@ -162,6 +172,25 @@ async fn read(survey: &Survey<'_>, address: &str, groups: SourceResult<Vec<Strin
         }
     }
     found
+}
+
+/// Returns those of the wanted groups here that have no members, and a position in a topic that is being promoted. An
+/// earlier controller may have copied it.
+async fn idle_groups(
+    service: &Service,
+    survey: &Survey<'_>,
+    is_wanted: &(dyn Fn(&str) -> bool + Sync),
+) -> crate::Result<Vec<String>> {
+    let promoted = survey.image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| copy.stage == Stage::Promoting);
+    let promoted: BTreeSet<&str> = promoted.map(|(topic, _)| topic.name.as_str()).collect();
+    let mut idle = Vec::new();
+    for v1::GroupListing { group, members, .. } in service.list_groups(v1::ListGroupsRequest::default()).await?.groups {
+        if members == 0 && is_wanted(&group) {
+            let here = service.describe_group(v1::DescribeGroupRequest { group }).await?.group.unwrap_or_default();
+            idle.extend(here.offsets.iter().any(|it| promoted.contains(it.topic.as_str())).then_some(here.group));
+        }
+    }
+    Ok(idle)
 }
 
 /// Asks every broker for a group, because the lists also leave out one that has no coordinator. Returns `None` if its
@@ -279,7 +308,9 @@ impl Group {
         self.has_moved = has_members || seen.values().any(|it| it.written.is_none());
         (self.seen, self.checked_at) = (seen, Some(now));
         match positions.iter().find(|it| target(it).is_none()) {
-            Some(it) if is_final => Err(local(survey, name, &format!("topic '{}' has no leader", it.topic))),
+            Some(it) if is_final => {
+                Err(local(survey, name, &format!("the end of topic '{}' is not known yet", it.topic)))
+            }
             unknown => Ok(unknown.is_none()),
         }
     }

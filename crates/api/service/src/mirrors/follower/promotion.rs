@@ -9,7 +9,7 @@ use highwater_types::{Offset, TopicName};
 
 use super::{Ends, Follower};
 use crate::Service;
-use crate::mirrors::survey::{Selection, Survey};
+use crate::mirrors::survey::{Selection, Survey, is_name};
 use crate::mirrors::{SourceResult, findings};
 
 const OPEN_INTERVAL: Duration = Duration::from_millis(200);
@@ -89,7 +89,7 @@ fn absent_topic<'a>(mirror: &'a Mirror, status: &v1::Mirror) -> Option<&'a Strin
     let is_known = |name: &str| {
         status.topics.iter().any(|it| it.name == name) || mirror.released.iter().any(|it| it.as_str() == name)
     };
-    mirror.config.topics.included.iter().find(|it| !it.contains(['*', '?']) && selection.has(it) && !is_known(it))
+    mirror.config.topics.included.iter().find(|it| is_name(it) && selection.has(it) && !is_known(it))
 }
 
 /// Returns what is not copied yet. The queues of a standby must have been read within `quiet_ms`.
@@ -102,7 +102,7 @@ fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option
                 (Err(error), _) => error.to_string(),
                 (_, None) => "it has no leader here".to_owned(),
                 (Ok(end), Some((copied, _))) if copied != end.get() => {
-                    format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source")
+                    format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source, or a quota applies there")
                 }
                 (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => BUSY_QUEUES.to_owned(),
                 _ => return None,
