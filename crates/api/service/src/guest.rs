@@ -12,7 +12,7 @@ use tonic::codegen::http::HeaderMap;
 
 use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Signature, SignatureError};
 use crate::metrics::Scrape;
-use crate::service::{Service, Shared};
+use crate::service::{Service, Shared, SharedRef};
 use crate::session::Identity;
 use crate::{ApiError, Budget, Host, Proxied, Result, Session};
 
@@ -229,7 +229,7 @@ impl Guest {
         self.session_in(service.shared(), login)
     }
 
-    fn session_in(&self, shared: Arc<Shared>, login: Login) -> Session {
+    fn session_in(&self, shared: SharedRef, login: Login) -> Session {
         self.state.identity.notes.iter().for_each(|notes| notes.note_login(&login));
         // A connection beyond the share stays among those without a login, which are closed to make room.
         let has_place = self.take_places(&shared, &login).is_some();

@@ -13,7 +13,7 @@ use crate::front::{Protocol, Resources, Throttling};
 use crate::login::{Expulsion, Login, LoginOptions};
 use crate::metrics::{GroupSource, LinkSource, NodeSource, ScrubSource, Source, Sources};
 use crate::queues::QueueSource;
-use crate::service::{Service, Shared};
+use crate::service::{Service, Shared, SharedRef};
 use crate::session::Identity;
 use crate::{Budget, Client, Guest, Registration, Result, TrustedProxies, audit, traces};
 
@@ -49,7 +49,7 @@ pub struct Host(Arc<State>);
 #[derive(Debug, Default)]
 struct State {
     /// Set while the node runs.
-    shared: RwLock<Option<Arc<Shared>>>,
+    shared: RwLock<Option<SharedRef>>,
     metrics: Sources,
     proxies: TrustedProxies,
 }
@@ -68,7 +68,7 @@ impl Host {
     pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
         let events_max = options.resources.budgets.whole(Budget::AuditEvents).total();
         let (audit, trail) = options.audit_topic.clone().map(|topic| audit::Audit::new(topic, events_max)).unzip();
-        let shared = Arc::new(Shared::new(node, options, audit.unwrap_or_default()));
+        let shared: SharedRef = Arc::new(Shared::new(node, options, audit.unwrap_or_default()));
         let service = Service::of(Arc::clone(&shared), Identity::of_node(&INTERNAL));
         if let Some(trail) = trail {
             shared.shutdown.spawn(service.clone().keep_audit(trail));
@@ -147,7 +147,7 @@ impl Host {
         stream.certificate_name().cloned().into_iter().for_each(|name| guest.show_certificate(name));
     }
 
-    pub(crate) fn shared(&self) -> Option<Arc<Shared>> {
+    pub(crate) fn shared(&self) -> Option<SharedRef> {
         self.0.shared.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -40,7 +40,7 @@ use crate::{audit, forward, groups, intake, login, produce, quotas, transactions
 /// The service for one request. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
-    shared: Arc<Shared>,
+    shared: SharedRef,
     pub(crate) request: Arc<RequestState>,
     origin: Origin,
 }
@@ -168,6 +168,28 @@ impl Shared {
     }
 }
 
+/// A trait object, so that the compiler does not go through all parts of the node for each future that has to be `Send`.
+/// That took a quarter of the time to compile this crate.
+pub(crate) type SharedRef = Arc<dyn AsShared>;
+
+pub(crate) trait AsShared: std::fmt::Debug + Send + Sync {
+    fn as_shared(&self) -> &Shared;
+}
+
+impl AsShared for Shared {
+    fn as_shared(&self) -> &Shared {
+        self
+    }
+}
+
+impl Deref for dyn AsShared {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        self.as_shared()
+    }
+}
+
 impl Deref for Service {
     type Target = Shared;
 
@@ -177,7 +199,7 @@ impl Deref for Service {
 }
 
 impl Service {
-    pub(crate) fn new(shared: Arc<Shared>, session: Arc<SessionState>, head: RequestHead<'_>) -> Self {
+    pub(crate) fn new(shared: SharedRef, session: Arc<SessionState>, head: RequestHead<'_>) -> Self {
         let span = shared.traces.span_of(head.traceparent);
         // A stream or an AMQP connection may outlast the creation of the first quota. Kafka's requests are brief.
         let is_brief = session.identity.protocol.throttling == crate::front::Throttling::Report;
@@ -197,7 +219,7 @@ impl Service {
     }
 
     /// Returns the service for work that does not come as a request.
-    pub(crate) fn of(shared: Arc<Shared>, identity: Identity) -> Self {
+    pub(crate) fn of(shared: SharedRef, identity: Identity) -> Self {
         Self::new(shared, SessionState::new(identity), RequestHead::default())
     }
 
@@ -211,7 +233,7 @@ impl Service {
         Self { origin: Origin::Client, ..self }
     }
 
-    pub(crate) fn shared(&self) -> Arc<Shared> {
+    pub(crate) fn shared(&self) -> SharedRef {
         Arc::clone(&self.shared)
     }
 

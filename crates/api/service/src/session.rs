@@ -14,13 +14,13 @@ use crate::connections::Notes;
 use crate::front::Protocol;
 use crate::login::{Login, withdrawn};
 use crate::quotas::Throttle;
-use crate::service::{Service, Shared};
+use crate::service::{Service, SharedRef};
 use crate::{ApiError, Budget, Client, Result};
 
 /// A login, with the address, the protocol and the listener of its connection. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct Session {
-    shared: Arc<Shared>,
+    shared: SharedRef,
     state: Arc<SessionState>,
     /// False if the user has its share of connections without this one.
     has_place: bool,
@@ -104,7 +104,7 @@ impl SessionState {
 }
 
 impl Session {
-    pub(crate) fn new(shared: Arc<Shared>, identity: Identity, has_place: bool) -> Self {
+    pub(crate) fn new(shared: SharedRef, identity: Identity, has_place: bool) -> Self {
         Self { shared, state: SessionState::new(identity), has_place }
     }
 
