@@ -16,4 +16,4 @@ mod simulation;
 pub use backoff::Backoff;
 pub use gather::gather;
 pub use seldom::Seldom;
-pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, seeded, simulate};
+pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, run_turn, seeded, simulate};

@@ -94,6 +94,13 @@ pub fn disk_delay() -> Option<Duration> {
     Some(Duration::from_millis(ms))
 }
 
+/// Runs a simulated machine until `turn` ends. It is not generic, so that the scheduler is compiled in this crate, which
+/// is optimized, and not in a test, which is not.
+#[inline(never)]
+pub fn run_turn(runtime: &tokio::runtime::Runtime, turn: std::pin::Pin<&mut dyn Future<Output = ()>>) {
+    runtime.block_on(turn);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,6 +3,7 @@
 //! The node has its own runtime, which a crash drops: every task ends where it is.
 
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_runtime::clock::Clock;
+use highwater_runtime::run_turn;
 use highwater_service::{Client, Guest};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
@@ -244,7 +246,7 @@ impl Host {
             return;
         }
         running.set_time(now, wall);
-        running.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(1)).await });
+        run_turn(&running.runtime, pin!(async { tokio::time::sleep(Duration::from_millis(1)).await }));
         let end = running.seen.end.lock().unwrap().take();
         if self.disk.is_crashed() {
             note!("machine {} lost its power in a call", self.machine);

@@ -7,11 +7,13 @@
 mod ending;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::node::{NodeFailure, NodeNetwork, NodeOptions};
 use highwater_net::Tls;
+use highwater_runtime::run_turn;
 use highwater_runtime::{Simulation, simulate};
 use highwater_tests::Dice;
 use tokio::runtime::Runtime;
@@ -287,7 +289,10 @@ impl World {
                 self.judge_end(index, end);
             }
         }
-        self.local.block_on(&self.runtime, async { tokio::time::sleep(Duration::from_millis(1)).await });
+        run_turn(
+            &self.runtime,
+            pin!(self.local.run_until(async { tokio::time::sleep(Duration::from_millis(1)).await })),
+        );
         let (panics, false_alarms) = panics::take();
         self.false_alarms += false_alarms;
         for words in panics {

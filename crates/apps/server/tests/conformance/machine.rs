@@ -1,6 +1,7 @@
 //! One node with all its fronts. It has a runtime of its own, so that it can be frozen and killed.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use highwater_bucket::object_store::memory::InMemory;
 use highwater_bucket::{Bucket, BucketOptions};
 use highwater_net::Stream;
 use highwater_runtime::clock::Clock;
+use highwater_runtime::run_turn;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Connection, Front, Resources, Stage};
 use highwater_service::{Budgets, Client, Guest, Host, Registration, ServiceOptions, Sizes};
@@ -128,12 +130,13 @@ impl Machine {
                 let passed = now.saturating_sub(std::mem::replace(&mut process.ran_at, now));
                 process.clock.advance(passed);
                 process.clock.set(wall);
-                process.runtime.block_on(async {
+                let turn = pin!(async {
                     if passed > step {
                         tokio::time::advance(passed.saturating_sub(step)).await;
                     }
                     tokio::time::sleep(step).await;
                 });
+                run_turn(&process.runtime, turn);
             }
             (Power::Off, Some(_)) => {
                 self.disk.crash(CrashMode::LosePending);
