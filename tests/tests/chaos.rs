@@ -54,10 +54,11 @@ async fn three_nodes_lose_nothing() {
         .assert_good();
 }
 
-/// A run of its own, because it mostly waits, and can do so while the other one kills nodes.
+/// It needs the machine: a wait for the CPU excuses a standstill, so beside other tests it would prove little.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_make_progress_while_links_fail() {
     let plan = Plan { librdkafka: librdkafka(), pika: clients(Kit::Python), has_redis: true, ..Plan::links(seed()) };
+    highwater_tests::turn::take_all();
     run(&highwater_binary(), plan).await.assert_good();
 }
 
