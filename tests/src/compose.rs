@@ -10,6 +10,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The variables of `deploy/docker-compose.yml` for the ports that are published on this machine.
 pub const PORT_VARIABLES: [&str; 15] = [
@@ -87,13 +88,14 @@ fn build_image() -> String {
 }
 
 impl Compose {
-    /// Creates a project without starting its containers.
+    /// Creates a project without starting its containers. With a directory as `bucket`, all topics have tiered storage.
     ///
     /// # Panics
     /// If its files cannot be written.
     #[must_use]
-    pub fn new(image: &str) -> Self {
-        let number = std::process::id();
+    pub fn new(image: &str, bucket: Option<&Path>) -> Self {
+        static PROJECTS: AtomicU32 = AtomicU32::new(0);
+        let number = std::process::id() * 8 + PROJECTS.fetch_add(1, Ordering::Relaxed);
         // A random private network with 256 addresses, so that two runs rarely collide.
         let subnet = format!("10.{}.{}", 200 + number % 50, number / 50 % 256);
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -103,8 +105,14 @@ impl Compose {
             let address = format!("{subnet}.{}", 10 + node);
             text.push_str(&format!(
                 "  node-{node}:\n    restart: \"no\"\n    networks: {{default: {{ipv4_address: {address}}}}}\n    \
-                 environment: {{HIGHWATER_NODE__ADVERTISED: \"{address}:7400\"}}\n"
+                 environment:\n      HIGHWATER_NODE__ADVERTISED: \"{address}:7400\"\n"
             ));
+            text.extend(bucket.map(Path::display).map(|bucket| {
+                format!(
+                    "      HIGHWATER_BUCKET__URL: /bucket\n      HIGHWATER_TOPIC__DEFAULT_REMOTE_STORAGE: \"true\"\n    \
+                     volumes: [\"{bucket}:/bucket\"]\n"
+                )
+            }));
         }
         std::fs::write(folder.path().join("override.yml"), text).expect("a file can be written");
         // Free ports, so that runs do not collide.
@@ -116,6 +124,12 @@ impl Compose {
     #[must_use]
     pub fn kafka_addresses(&self) -> Vec<String> {
         self.ports.iter().skip(6).take(3).map(|port| format!("127.0.0.1:{port}")).collect()
+    }
+
+    /// Returns the addresses of the first node on this machine for HTTP, Kafka, AMQP and Redis.
+    #[must_use]
+    pub fn protocol_addresses(&self) -> Vec<String> {
+        self.ports.iter().skip(3).step_by(3).map(|port| format!("127.0.0.1:{port}")).collect()
     }
 
     /// Returns the addresses of the nodes for AMQP clients on this machine.

@@ -33,7 +33,7 @@ pub fn run(command: &mut Command) -> Result<String, String> {
     Err(format!("{program}: {}", said.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("failed")))
 }
 
-/// Writes and reads the first message of `docs/start/install.md` with an installed program, whose server is `node`.
+/// Follows the first steps of the README with an installed program, whose server is `node`.
 ///
 /// # Panics
 /// If a command fails, or the message does not come back.
@@ -43,4 +43,8 @@ pub fn first_message(program: &Path, node: &Node) {
     run(&["topic", "create", "hello"]);
     run(&["produce", "hello", "my first message"]);
     assert_eq!(run(&["consume", "hello", "--exit-at-end"]).text(), "my first message\n");
+    let work = ["queue", "work", "hello", "--group", "billing", "--exit-when-empty", "--", "cat"];
+    assert_eq!(run(&work).text(), "my first message");
+    run(&["queue", "replay", "billing", "--from", "@-1h", "--where", "value~first"]);
+    assert_eq!(run(&work).text(), "my first message");
 }

@@ -6,6 +6,7 @@
 
 mod rabbitmq;
 mod readme;
+mod restore;
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -122,7 +123,7 @@ async fn containers_that_are_disconnected_and_killed_lose_nothing() {
         let _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, three containers: {}", why.lines().next().unwrap_or(""));
         return;
     }
-    let compose = Compose::new(&image());
+    let compose = Compose::new(&image(), None);
     compose.run(&["up", "-d", "--no-build"]);
     let history = Recorder::default();
     let setting = Setting {
@@ -144,6 +145,7 @@ async fn containers_that_are_disconnected_and_killed_lose_nothing() {
         client.call(&["XADD", "events", "*", "node", "any"]).await.unwrap().text();
         assert_eq!(client.call(&["XLEN", "events"]).await.unwrap().number(), count);
     }
+    crate::deploy::serves_every_protocol(Command::new("timeout"), compose.protocol_addresses());
     command_line_outside(&compose);
     let crowd = Crowd { producers: 2, readers: 1, thin: 1, topic_makers: 0 };
     let workload = Workload::start(&setting, crowd, &Dice::new(1));

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::compose::{available, image, root};
 use highwater_tests::deploy::{Kubernetes, Prometheus, Tools, installed};
+use highwater_tests::examples::Kit;
 use highwater_tests::{Node, highwater};
 use serde_json::Value;
 
@@ -135,6 +136,9 @@ fn the_chart_has_the_version_of_the_program() {
 /// The chart's values for a machine with two cores, which has to run all nodes.
 const SMALL: &str = "--set antiAffinity=none,resources.requests.cpu=100m,resources.requests.memory=256Mi";
 
+/// The values with which every protocol is served without a login.
+const OPEN: &str = "redis.enabled=true,settings.http.allow_insecure_api=true";
+
 /// Sets of values that each change the manifests.
 const VALUES: [&str; 5] = [
     "replicas=3",
@@ -175,7 +179,7 @@ fn rollout(kubernetes: &Kubernetes) {
 /// Installs the chart, and follows its notes up to a first message, "tea". Returns the command that reads it.
 fn install(kubernetes: &Kubernetes, image: &str) -> String {
     let image = format!("image.tag=latest,image.repository=docker.io/library/{image}");
-    kubernetes.ok(&format!("helm install highwater {} -n shop --create-namespace {SMALL},{image}", chart()));
+    kubernetes.ok(&format!("helm install highwater {} -n shop --create-namespace {SMALL},{image},{OPEN}", chart()));
     rollout(kubernetes);
     let notes = kubernetes.ok("helm get notes highwater -n shop");
     let steps: Vec<&str> = notes.lines().map(str::trim).filter(|line| line.starts_with("kubectl exec")).collect();
@@ -191,6 +195,16 @@ fn the_chart_starts_a_cluster_in_kubernetes() {
     accepts_the_manifests(&kubernetes, &chart());
     follows_the_platform_and_the_settings(&kubernetes, &chart());
     assert_eq!(kubernetes.ok(&install(&kubernetes, &image)), "tea\n");
+    let addresses = [7480, 9092, 5672, 6379].map(|port| format!("highwater.shop.svc:{port}"));
+    serves_every_protocol(kubernetes.command("timeout"), addresses.into());
+}
+
+/// Runs `tests/deploy/protocols.py`. `timeout` starts the program of that name in the network of the addresses.
+pub(crate) fn serves_every_protocol(mut timeout: Command, addresses: Vec<String>) {
+    let Some(python) = crate::sqs_clients::install(Kit::Python, "deploy") else { return };
+    timeout.arg("300").arg(python).arg(root().join("tests/deploy/protocols.py")).args(addresses);
+    let ran = timeout.output().expect("python starts");
+    assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
 }
 
 #[test]

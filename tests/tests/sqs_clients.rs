@@ -15,7 +15,7 @@ fn pytest(arguments: &[&str]) {
     pytest_in("sqs_clients", Kit::Sqs, arguments);
 }
 
-fn install(kit: Kit, folder: &str) -> Option<PathBuf> {
+pub(crate) fn install(kit: Kit, folder: &str) -> Option<PathBuf> {
     let skipped = |why: &String| {
         // Written directly to standard error, because the test runner captures `println`.
         let _ = writeln!(std::io::stderr(), "SKIPPED: the kit {kit:?} for {folder} in 1 test: {why}");

@@ -35,11 +35,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- /* The settings of every node as environment variables; the values override the chart's own. */}}
 {{- define "highwater.settings" -}}
 {{- $own := printf "$(POD_NAME).%s-nodes.%s.svc" (include "highwater.name" .) .Release.Namespace }}
+{{- $service := printf "%s.%s.svc" (include "highwater.name" .) .Release.Namespace }}
 {{- $all := dict
   "data" (dict "dir" "/var/lib/highwater/data")
   "node" (dict "advertised" (printf "%s:7400" $own))
   "grpc" (dict "listen" "0.0.0.0:7400" "allow_insecure_network" true)
-  "http" (dict "listen" "0.0.0.0:7480" "allow_insecure_network" true)
+  "http" (dict "listen" "0.0.0.0:7480" "allow_insecure_network" true
+    "hosts" (list $service (printf "%s.cluster.local" $service)))
   "kafka" (dict "listen" "0.0.0.0:9092" "allow_insecure_network" true "advertised" (printf "%s:9092" $own))
   "amqp" (dict "listen" "0.0.0.0:5672" "allow_insecure_network" true)
   "cluster" (dict "listen" "0.0.0.0:7401" "allow_insecure_network" true "advertised" (printf "%s:7401" $own)

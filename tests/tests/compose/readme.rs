@@ -11,7 +11,7 @@ use highwater_tests::cluster::ports;
 use highwater_tests::compose::{PORT_VARIABLES, available, root};
 
 /// Returns the commands of the first `console` block after this heading.
-fn commands<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
+pub(super) fn commands<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
     let lines = page.lines().skip_while(|line| !line.starts_with(heading));
     let block = lines.skip_while(|line| *line != "```console").skip(1);
     block.take_while(|line| *line != "```").collect()
