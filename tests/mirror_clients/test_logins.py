@@ -115,7 +115,7 @@ def test_a_topic_that_is_denied_holds_up_no_other(kafka, mirror, name, tmp_path)
     for topic in (name, f"{name}-denied"):
         kafka.create(topic)
     source, options = login(kafka, tmp_path, "PLAIN")
-    assert "does not list such a topic; the login" in mirror.create(source, f"{options} --topic hidden")
+    assert "the login may not describe it" in mirror.create(source, f"{options} --topic hidden")
     mirror.reach(0, topic=f"{name}-denied")
     results(kafka.admin.create_acls([rule("mirror", "ALL", "TOPIC", f"{name}-denied", permission="DENY")]))
     assert "allow Read" in mirror.problem(f"cannot copy topic '{name}-denied'")
@@ -147,12 +147,14 @@ def test_a_group_that_is_denied_leaves_the_others_current(kafka, mirror, name, t
 def test_a_group_that_is_hidden_holds_up_a_promotion_also_after_a_restart(kafka, start, name, tmp_path):
     mirror, hiding = Mirror(start(1), name), [("GROUP", name), ("BROKER", "kafka-cluster")]
     kafka.create(name)
+    kafka.create(f"{name}-unread")
     kafka.commit(name, name, 0)
     mirror.create(*login(kafka, tmp_path, "PLAIN"))
     until("the group is copied", mirror.groups)
     denials = [rule("mirror", "DESCRIBE", *resource, permission="DENY") for resource in hiding]
     results(kafka.admin.create_acls(denials))
     mirror.nodes.restart()
+    mirror.run("promote", f"{name}-unread")
     assert f"group '{name}'" in mirror.run("promote", "--timeout 8s", fails=True)
     mirror.run("update", f"--exclude-group {name}")
     mirror.run("promote")
