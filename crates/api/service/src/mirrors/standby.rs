@@ -9,6 +9,7 @@ use highwater_types::{FeatureLevel, LogIndex, Offset, PartitionId, TopicId, Topi
 
 use super::link::Link;
 use super::{SourceResult, Trouble};
+use crate::queues::LocalQueue;
 use crate::{ApiError, Result, Service};
 
 const FORMAT: u8 = 1;
@@ -99,8 +100,7 @@ impl Service {
                     let (log_start, queues) = (handle.watermarks().log_start, handle.state_for_standby());
                     let revision = number(queues.revision());
                     let image = (known != Some(revision)).then(|| queues.to_bytes());
-                    let mut loads = queues.queues().filter_map(|(group, _)| handle.queues().activity().load(group));
-                    let (has_leases, end) = (loads.any(|load| load.leased > 0), handle.watermarks().committed);
+                    let (has_leases, end) = (LocalQueue::any_has_leases(&handle), handle.watermarks().committed);
                     QueueState { is_led: true, revision, image, log_start, end, has_leases }
                 });
                 bytes += state.as_ref().and_then(|state| state.image.as_ref()).map_or(0, Bytes::len);

@@ -58,6 +58,12 @@ impl LocalQueue {
         Ok(Self::new(partition, GroupId::new(group)?, super::worker::own_name(group)?))
     }
 
+    /// Returns whether a worker has a message of any queue of a partition.
+    pub(crate) fn any_has_leases(partition: &PartitionHandle) -> bool {
+        let (image, activity) = (partition.queues().image(), partition.queues().activity());
+        image.queues().filter_map(|(group, _)| activity.load(group)).any(|load| load.leased > 0)
+    }
+
     fn partition(&self) -> Option<&PartitionHandle> {
         if let Medium::Log(partition) = &self.medium { Some(partition) } else { None }
     }
