@@ -72,7 +72,7 @@ struct Message {
 
 /// Returns the status of `/readyz`, if the node answers within two seconds.
 pub(in crate::chaos) async fn readiness(address: &str) -> Option<u16> {
-    let ask = async { Http::connect(address).await?.exchange("GET", "/readyz", JSON, Vec::new()).await };
+    let ask = async { Http::connect(address).await?.exchange("GET", "/readyz", &[], Vec::new()).await };
     let (status, _) = tokio::time::timeout(Duration::from_secs(2), ask).await.ok()?.ok()?;
     Some(status)
 }
@@ -94,9 +94,16 @@ impl Http {
     }
 
     /// Sends a request, and returns the status and the body of the answer.
-    async fn exchange(&mut self, method: &str, path: &str, kind: &str, body: Vec<u8>) -> Result<(u16, Bytes), Failure> {
+    pub(super) async fn exchange(
+        &mut self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Vec<u8>,
+    ) -> Result<(u16, Bytes), Failure> {
         let request = Request::builder().method(method).uri(path).header("host", &self.address);
-        let request = request.header("content-type", kind).body(Body::from(body)).map_err(Failure::unknown)?;
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request = request.body(Body::from(body)).map_err(Failure::unknown)?;
         self.sender.ready().await.map_err(Failure::unknown)?;
         let (head, body) = self.sender.send_request(request).await.map_err(Failure::unknown)?.into_parts();
         Ok((head.status.as_u16(), body.collect().await.map_err(Failure::unknown)?.to_bytes()))
@@ -110,7 +117,7 @@ impl Http {
         kind: &str,
         body: Vec<u8>,
     ) -> Result<T, Failure> {
-        let (status, body) = in_time(self.exchange(method, path, kind, body)).await?;
+        let (status, body) = in_time(self.exchange(method, path, &[("content-type", kind)], body)).await?;
         let strange = |error| Failure::unknown(format!("{status}: {error}: {}", String::from_utf8_lossy(&body)));
         if (200..300).contains(&status) {
             return serde_json::from_slice(&body).map_err(strange);

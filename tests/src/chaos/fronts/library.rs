@@ -19,7 +19,7 @@ use crate::history::{Answer, Call, Kind, OpId, Recorder, Seen, Value};
 /// The pause between two jobs.
 const PAUSE: Duration = Duration::from_millis(330);
 
-fn client(shared: &Shared) -> Client {
+pub(super) fn client(shared: &Shared) -> Client {
     let servers: Vec<String> = shared.nodes.borrow().values().map(|node| node.grpc.clone()).collect();
     Client::builder().servers(servers).build().expect("the addresses are those of nodes")
 }

@@ -4,6 +4,7 @@
 //!   gRPC, HTTP and librdkafka producers ──► the permanent topic ──► gRPC and HTTP readers; a group that rebalances
 //!   Rust producer ──► jobs ──► Rust reader; gRPC, HTTP and Rust workers ──ack and publish──► results ──► Rust group
 //!   librdkafka transactions ──► transactions ──► librdkafka group
+//!   SQS and SNS senders ──► a standard queue and a FIFO queue ──► SQS workers
 //!   operator ──► offsets and queue groups of the topic `operated`
 //! ```
 //! Owns: these clients and their topics. Each sends a few requests per second, enough to show a standstill.
@@ -16,6 +17,7 @@ mod library;
 mod librdkafka;
 mod operator;
 mod plain;
+mod sqs;
 mod sticky;
 
 use std::collections::BTreeMap;
@@ -170,6 +172,11 @@ impl Fronts {
             phase: phase.subscribe(),
         };
         let [mut writers, mut workers, mut readers] = [(); 3].map(|()| JoinSet::new());
+        let topic = sqs::prepare(&shared, dice.fork(10)).await;
+        for queue in [sqs::Queue::Standard, sqs::Queue::Fifo] {
+            writers.spawn(sqs::send(shared.clone(), queue, topic.clone(), dice.fork(10 + queue as u64)));
+            workers.spawn(sqs::work(shared.clone(), queue, dice.fork(20 + queue as u64)));
+        }
         writers.spawn(plain::publish::<Grpc>(shared.clone(), dice.fork(1)));
         writers.spawn(plain::publish::<Http>(shared.clone(), dice.fork(2)));
         writers.spawn(library::produce(shared.clone()));

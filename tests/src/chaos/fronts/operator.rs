@@ -75,7 +75,8 @@ struct Abandoned {
 /// Runs one life after the other, and inspects the abandoned groups meanwhile.
 pub(super) async fn operate(shared: Shared, mut dice: Dice) {
     shared.progress.add(NAME);
-    let producer = shared.setting.client(0).producer().build();
+    // A repetition would store a second record, so this client has the default timeouts.
+    let producer = super::library::client(&shared).producer().build();
     for partition in 0..PARTITIONS {
         let record = Record::new("message").partition(PartitionId::new(partition));
         producer.send_and_wait(OPERATED.name, record).await.expect("a record is stored before the faults");

@@ -201,10 +201,14 @@ fn a_standby_keeps_the_ends_of_jobs_through_faults() {
     run_seeds(THREE, mirror::failed_over::<true>, 2);
 }
 
-/// Runs a schedule with `count` seeds, or with those that the environment names.
-fn run_seeds(plan: Plan, schedule: fn(&mut World), count: u64) {
+/// Returns `count` seeds, or those that the environment names.
+fn seeds(count: u64) -> std::ops::Range<u64> {
     let first = number("HIGHWATER_SEED").or(number("HIGHWATER_FIRST_SEED")).unwrap_or(1);
-    for seed in first..first + if shows() { 1 } else { number("HIGHWATER_SEEDS").unwrap_or(count) } {
+    first..first + if shows() { 1 } else { number("HIGHWATER_SEEDS").unwrap_or(count) }
+}
+
+fn run_seeds(plan: Plan, schedule: fn(&mut World), count: u64) {
+    for seed in seeds(count) {
         let report = run_life(seed, Plan { shows: shows(), ..plan }, schedule);
         assert!(report.violations.is_empty(), "HIGHWATER_SEED={seed}: {:#?}", report.violations);
     }
@@ -225,7 +229,7 @@ fn a_disk_that_fills_again_and_again_ends_no_node() {
 /// A node that shuts down in order must not report commits in progress as having had no effect.
 #[test]
 fn what_a_stopping_coordinator_says_holds() {
-    for seed in 1..=5 {
+    for seed in seeds(5) {
         let report = run_life(seed, Plan { shows: shows(), ..ONE }, directed::stopped_while_committing);
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
         assert!(report.counts.contains_key("offsets returned"), "seed {seed}: the result could not be fetched");
@@ -235,7 +239,7 @@ fn what_a_stopping_coordinator_says_holds() {
 /// A back-off is stored with a date, which may come from a wrong clock. The next leader must not rely on the date.
 #[test]
 fn a_rest_lasts_as_long_as_was_meant() {
-    for seed in 1..=3 {
+    for seed in seeds(3) {
         let report = run_life(seed, Plan { shows: shows(), ..THREE }, directed::queues::rest_by_a_wrong_clock);
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
         assert!(report.counts.contains_key("leases"), "seed {seed}: no message was leased");
@@ -282,15 +286,15 @@ fn sweep(what: &str, plan: Plan, count: u64) {
         assert!(report.violations.is_empty(), "{:#?}", report.violations);
         return;
     }
-    let first = number("HIGHWATER_FIRST_SEED").unwrap_or(1);
-    let count = number("HIGHWATER_SEEDS").unwrap_or(count);
+    let std::ops::Range { start: first, end } = seeds(count);
+    let count = end - first;
     let (next, reports) = (AtomicU64::new(first), Mutex::new(Vec::<(u64, Report)>::new()));
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + count {
+                    if seed >= end {
                         return;
                     }
                     let report = run(seed, plan);

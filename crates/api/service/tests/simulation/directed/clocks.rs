@@ -11,7 +11,7 @@ use highwater_types::queue::headers::DELAY;
 use crate::host::{Entrance, START_MS};
 use crate::network::Machine;
 use crate::world::{Plan, World, run_life};
-use crate::{THREE, shows};
+use crate::{THREE, seeds, shows};
 
 const QUEUE: &str = "jobs";
 const MONTH_MS: i64 = 30 * 24 * 3_600_000;
@@ -38,7 +38,7 @@ where
 }
 
 pub(super) fn run_prepared(prepare: fn(&mut World) -> Option<()>, schedule: impl Fn(&mut World) -> Option<()>) {
-    for seed in 1..=2 {
+    for seed in seeds(2) {
         let mut is_complete = false;
         let life = |world: &mut World| is_complete = prepare(world).and_then(|()| schedule(world)).is_some();
         let report = run_life(seed, Plan { shows: shows(), ..THREE }, life);
