@@ -25,12 +25,33 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("client", &["types", "proto"]),
     ("runtime", &["types"]),
     ("replication", &["types", "runtime", "net", "storage", "proto"]),
-    ("broker", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "groups", "proto", "replication"]),
+    (
+        "broker",
+        &[
+            "types",
+            "notation",
+            "runtime",
+            "net",
+            "storage",
+            "bucket",
+            "tier",
+            "metadata",
+            "groups",
+            "proto",
+            "replication",
+        ],
+    ),
     (
         "service",
         &["types", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"],
     ),
-    ("server", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "schemas", "service"]),
+    (
+        "server",
+        &[
+            "types", "notation", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "schemas",
+            "service",
+        ],
+    ),
     (
         "cli",
         &[

@@ -77,7 +77,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, value_name = "NAME", requires = "group", value_parser = NonEmptyStringValueParser::new())]
     instance_id: Option<String>,
     /// Stop when no record has arrived for this long, such as 10s
-    #[arg(long, value_name = "DURATION", requires = "group", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "group", value_parser = highwater_notation::text::parse_duration)]
     exit_when_idle: Option<Duration>,
     /// Stop after this many records
     #[arg(short = 'n', long, value_name = "COUNT", alias = "max-messages")]

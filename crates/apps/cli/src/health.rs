@@ -28,10 +28,10 @@ pub(crate) struct HealthArgs {
     #[command(flatten)]
     _profile: ProfileArgs,
     /// How long to wait for the node's answer
-    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = highwater_notation::text::parse_duration)]
     timeout: Duration,
     /// Keep trying until the node is ready, for at most this long
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = highwater_notation::text::parse_duration)]
     wait: Duration,
     #[command(flatten)]
     output: OutputArgs,

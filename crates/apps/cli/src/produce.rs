@@ -88,7 +88,7 @@ pub(crate) struct ProduceArgs {
     #[command(flatten)]
     sending: SendingArgs,
     /// Give up on a record that is not acknowledged within this time, such as 30s or 2m
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = highwater_notation::text::parse_duration)]
     timeout: Duration,
     /// What to print on standard output: nothing (table), or where each record was stored (json, one object per line)
     #[arg(short, long, value_enum, value_name = "FORM", default_value = "table", hide_possible_values = true)]

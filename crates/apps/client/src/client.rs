@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::admin::Admin;
 use crate::authorization::{Authorization, Login};
 use crate::broadcast::BroadcastBuilder;
+use crate::clock::finite;
 use crate::connection::{ConnectOptions, Connections};
 use crate::consumer::ConsumerBuilder;
 use crate::error::ConnectionError;
@@ -193,18 +194,18 @@ impl ClientBuilder {
 
     /// Sets how long to wait for a connection to one server. Default: 5 seconds.
     pub fn connect_timeout(self, timeout: Duration) -> Self {
-        Self { connect_timeout: timeout, ..self }
+        Self { connect_timeout: finite(timeout), ..self }
     }
 
     /// Sets how long a request may take, including retries, and how long a produced batch may stay unacknowledged
     /// before its connection counts as broken. Default: 30 seconds.
     pub fn request_timeout(self, timeout: Duration) -> Self {
-        Self { request_timeout: timeout, ..self }
+        Self { request_timeout: finite(timeout), ..self }
     }
 
     /// Sets how often producers and readers check whether their topics have new partitions. Default: 30 seconds.
     pub fn topics_refresh(self, every: Duration) -> Self {
-        Self { topics_refresh: every, ..self }
+        Self { topics_refresh: finite(every), ..self }
     }
 
     /// Sets a function that is called when the client has been waiting for a server for more than a second, and when it

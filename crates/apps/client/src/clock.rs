@@ -6,7 +6,7 @@
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use highwater_types::Timestamp;
 pub(crate) use tokio::time::Instant;
@@ -14,6 +14,11 @@ pub(crate) use tokio::time::Instant;
 /// Returns the monotonic time, for deadlines.
 pub(crate) fn now() -> Instant {
     Instant::now()
+}
+
+/// Returns a timeout that can be added to an instant. Programs pass [`Duration::MAX`] for one that never ends.
+pub(crate) fn finite(timeout: Duration) -> Duration {
+    timeout.min(Duration::from_hours(1_000 * 365 * 24))
 }
 
 /// Returns the wall-clock time, for the timestamps of records.

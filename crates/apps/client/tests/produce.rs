@@ -19,6 +19,15 @@ async fn records_arrive_in_order_with_their_offsets_in_batches_that_grow_under_l
 }
 
 #[tokio::test]
+async fn the_longest_duration_is_a_valid_timeout() {
+    let server = Server::start(1).await;
+    let client = server.client().connect_timeout(Duration::MAX).request_timeout(Duration::MAX);
+    let producer = client.connect().await.unwrap().producer().delivery_timeout(Duration::MAX).build();
+    send_in_order(&producer, 0..3).await;
+    assert_eq!(server.values(0), numbers(0..3));
+}
+
+#[tokio::test]
 async fn each_record_is_stored_once_and_in_order_whatever_fails() {
     let server = Server::start(1).await;
     let client = server.client().request_timeout(Duration::from_millis(300)).connect().await.unwrap();

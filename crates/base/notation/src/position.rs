@@ -118,7 +118,7 @@ fn parse_time(text: &str, now: Timestamp) -> Result<Timestamp, PositionError> {
 }
 
 fn duration_ms(text: &str) -> Result<i64, PositionError> {
-    let duration = humantime::parse_duration(text).map_err(bad_time)?;
+    let duration = crate::text::parse_duration(text).map_err(bad_time)?;
     i64::try_from(duration.as_millis()).map_err(bad_time)
 }
 

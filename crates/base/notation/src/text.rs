@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use highwater_types::Timestamp;
 
+/// The longest duration that requests can carry. It can also be added to any instant.
+const DURATION_MAX: Duration = Duration::from_millis(u64::MAX);
+
 /// Formats a time as RFC 3339 in UTC with milliseconds; a time outside the calendar as a number.
 pub fn time(at: Timestamp) -> String {
     match jiff::Timestamp::from_millisecond(at.as_ms()) {
@@ -25,7 +28,33 @@ pub fn exact_duration(duration: Duration) -> String {
 
 /// Parses a duration such as `1m30s`. The error quotes the text.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| format!("{text:?} is not a duration: {error}"))
+    sum_of_terms(text).map_err(|error| format!("{text:?} is not a duration: {error}"))
+}
+
+#[allow(clippy::disallowed_methods, reason = "it panics only while it adds terms, so it gets one at a time")]
+fn sum_of_terms(mut text: &str) -> Result<Duration, humantime::DurationError> {
+    let mut sum = Duration::ZERO;
+    loop {
+        let from_unit = text.trim_start_matches(|it: char| !it.is_alphabetic());
+        let rest = from_unit.trim_start_matches(|it: char| !it.is_ascii_digit());
+        let term = humantime::parse_duration(text.strip_suffix(rest).unwrap_or(text))?;
+        sum = sum.saturating_add(term);
+        if sum > DURATION_MAX {
+            return Err(humantime::DurationError::NumberOverflow);
+        }
+        if rest.is_empty() {
+            return Ok(sum);
+        }
+        text = rest;
+    }
+}
+
+/// Parses a time in RFC 3339, with any offset.
+pub fn parse_time(text: &str) -> Option<Timestamp> {
+    // The last day of 9999, which programs use for "never", is beyond the range of jiff.
+    let in_utc = humantime::parse_rfc3339(text).ok().and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
+    let in_utc = in_utc.map(|since| Timestamp::from_ms(0).plus_ms(ms(since)));
+    in_utc.or_else(|| Some(Timestamp::from_ms(text.parse::<jiff::Timestamp>().ok()?.as_millisecond())))
 }
 
 /// Formats a duration with its two largest units, rounded down.
@@ -93,7 +122,7 @@ mod tests {
     #[test]
     fn exact_durations_are_written_as_they_are_read() {
         for text in ["1s", "1m30s", "250ms", "12h"] {
-            assert_eq!(exact_duration(humantime::parse_duration(text).unwrap()), text);
+            assert_eq!(exact_duration(parse_duration(text).unwrap()), text);
         }
     }
 
@@ -120,6 +149,19 @@ mod tests {
             [(0, "0 B"), (1_023, "1023 B"), (1_536, "1.5 KiB"), (200 << 20, "200 MiB"), (u64::MAX, "16384 PiB")];
         for (bytes, text) in cases {
             assert_eq!(size(bytes), text);
+        }
+    }
+
+    #[test]
+    fn a_duration_is_the_sum_of_its_terms_unless_that_overflows() {
+        for (text, millis) in [("0", 0), ("1m 30s", 90_000), (" 1.5 h500ms ", 5_400_500), ("1s1000µs", 1_001)] {
+            assert_eq!(parse_duration(text).map(ms), Ok(millis), "{text}");
+        }
+        for rest in ["1000ms", "500ms500ms", "1000ms!", "1000.1234567ms", ""] {
+            assert!(parse_duration(&format!("{}s {rest}", u64::MAX)).is_err(), "{rest}");
+        }
+        for text in ["", "5", "s", "1m5", "1m-5s", "1m.5s", "soon"] {
+            assert!(parse_duration(text).is_err(), "{text}");
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct WaitArgs {
     /// Wait until it is done, at most this long [without a value: 1h]; the operation continues if this command is
     /// interrupted
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "1h", require_equals = true,
-          value_parser = humantime::parse_duration)]
+          value_parser = highwater_notation::text::parse_duration)]
     wait: Option<Duration>,
     #[command(flatten)]
     pub(super) output: OutputArgs,

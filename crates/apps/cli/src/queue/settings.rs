@@ -125,7 +125,7 @@ impl Kind for Duration {
     const VALUE_NAME: &'static str = "DURATION";
 
     fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
-        arg.value_parser(humantime::parse_duration)
+        arg.value_parser(parse_duration)
     }
 
     fn json(self) -> Value {

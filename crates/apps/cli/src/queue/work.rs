@@ -74,7 +74,7 @@ pub(crate) struct WorkArgs {
     #[arg(long, value_name = "DURATION", default_value = "1h", requires = "result", value_parser = parse_keep_for)]
     keep_for: Duration,
     /// After a signal, kill commands that are still running after this time, and release their messages
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = highwater_notation::text::parse_duration)]
     drain_timeout: Duration,
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]

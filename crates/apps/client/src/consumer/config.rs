@@ -10,6 +10,7 @@ use super::Consumer;
 use super::error::ConsumeError;
 use super::rebalance::{NoListener, RebalanceListener};
 use crate::client::Client;
+use crate::clock::finite;
 use crate::wire::{WireEnum, millis_u32, wire_enums};
 
 /// The strategy by which a consumer group assigns partitions to its members.
@@ -69,7 +70,7 @@ impl Commit {
     /// Returns the interval at which the consumer commits; `None` if the program commits.
     pub(super) fn interval(self) -> Option<Duration> {
         match self {
-            Self::Every(interval) => Some(interval),
+            Self::Every(interval) => Some(finite(interval)),
             Self::Manual => None,
         }
     }
@@ -173,19 +174,19 @@ impl ConsumerBuilder {
     /// Sets how long this member may be silent before the group considers it dead and reassigns its partitions.
     /// Heartbeats are sent three times as often. Default: 45 seconds.
     pub fn session_timeout(self, timeout: Duration) -> Self {
-        Self { session_timeout: timeout, ..self }
+        Self { session_timeout: finite(timeout), ..self }
     }
 
     /// Sets how long this member may take to give up partitions that move to another member. Half of that time is
     /// reserved for the record that the program is processing. Default: 60 seconds.
     pub fn rebalance_timeout(self, timeout: Duration) -> Self {
-        Self { rebalance_timeout: timeout, ..self }
+        Self { rebalance_timeout: finite(timeout), ..self }
     }
 
     /// Sets how long the program may process one record or batch while others are waiting, before it counts as hanging.
     /// Then heartbeats stop, so that the session times out and other members get the partitions. Default: 5 minutes.
     pub fn processing_timeout(self, timeout: Duration) -> Self {
-        Self { processing_timeout: timeout, ..self }
+        Self { processing_timeout: finite(timeout), ..self }
     }
 
     /// Sets the supported assignors, the preferred one first. All members of a group must have one in common. Default:
@@ -235,7 +236,7 @@ impl ConsumerBuilder {
     /// Sets how long the group may be unreachable before the consumer returns an error; `None` disables the error. The
     /// consumer retries in any case, also after the error. Default: 120 seconds.
     pub fn retry_timeout(self, timeout: Option<Duration>) -> Self {
-        Self { retry_timeout: timeout, ..self }
+        Self { retry_timeout: timeout.map(finite), ..self }
     }
 
     /// Sets a listener for assigned and revoked partitions. Default: none.

@@ -7,6 +7,7 @@ use highwater_types::limits;
 
 use super::Producer;
 use crate::client::Client;
+use crate::clock::finite;
 use crate::wire::wire_enums;
 
 /// The condition under which a record counts as stored.
@@ -97,7 +98,7 @@ impl ProducerBuilder {
     /// Sets how long a batch that is not full waits for more records. Default: zero. An idle producer then sends a
     /// record at once, and under load records gather while earlier ones are in flight, so batches grow by themselves.
     pub fn linger(self, linger: Duration) -> Self {
-        Self { linger, ..self }
+        Self { linger: finite(linger), ..self }
     }
 
     /// Sets how many bytes of records may be accepted and not yet settled; [`Producer::send`] waits while this limit is
@@ -108,7 +109,7 @@ impl ProducerBuilder {
 
     /// Sets how long a record is retried, counted from when it was accepted. Default: 120 seconds.
     pub fn delivery_timeout(self, timeout: Duration) -> Self {
-        Self { delivery_timeout: timeout, ..self }
+        Self { delivery_timeout: finite(timeout), ..self }
     }
 
     /// Sets whether the server stores each batch only once, even if it is resent. Default: true.

@@ -7,6 +7,7 @@ use highwater_types::{PartitionId, limits};
 use super::partition::OutOfRange;
 use super::{ReadError, Reader};
 use crate::client::Client;
+use crate::clock::finite;
 use crate::position::Position;
 
 /// The settings of a [`Reader`]; created by [`Client::reader`]. Only the topic is required.
@@ -130,7 +131,7 @@ impl ReaderBuilder {
     /// Sets how long the reader retries a partition before it returns an error; `None` retries forever. Default: 120
     /// seconds. After the error, polling the reader again continues the retries.
     pub fn retry_timeout(self, timeout: Option<Duration>) -> Self {
-        Self { retry_timeout: timeout, ..self }
+        Self { retry_timeout: timeout.map(finite), ..self }
     }
 
     /// Looks up the partitions and positions, and starts to read.

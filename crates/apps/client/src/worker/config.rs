@@ -7,6 +7,7 @@ use super::Worker;
 use super::error::WorkError;
 use super::handle::{SettledMessage, WorkerStats};
 use crate::client::Client;
+use crate::clock::finite;
 use crate::event::Callback;
 use crate::queue::{IntoOutcome, QueueMessage};
 
@@ -86,13 +87,13 @@ impl WorkerBuilder {
     /// Sets how long running handlers may take to finish after the worker is stopped. Then they are aborted, and their
     /// messages go back to the queue without counting an attempt. Default: 30 seconds.
     pub fn drain_timeout(self, timeout: Duration) -> Self {
-        Self { drain_timeout: timeout, ..self }
+        Self { drain_timeout: finite(timeout), ..self }
     }
 
     /// Sets how long the worker retries if it cannot reach a server, before it ends with an error. `None`, the default,
     /// retries forever.
     pub fn retry_timeout(self, timeout: Option<Duration>) -> Self {
-        Self { retry_timeout: timeout, ..self }
+        Self { retry_timeout: timeout.map(finite), ..self }
     }
 
     /// Sets whether the worker ends by itself when the queue is empty: no message is deliverable, in back-off, blocked

@@ -137,7 +137,7 @@ impl FromStr for Period {
     type Err = UnitError;
 
     fn from_str(text: &str) -> Result<Self, UnitError> {
-        humantime::parse_duration(text.trim()).map(Self).map_err(|_| UnitError::Period)
+        highwater_notation::text::parse_duration(text.trim()).map(Self).map_err(|_| UnitError::Period)
     }
 }
 

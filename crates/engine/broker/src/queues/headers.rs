@@ -4,9 +4,9 @@
 //! stream readers may use the same name for something else, and such a message must not block a queue.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
+use highwater_notation::text::{ms, parse_duration, parse_time};
 use highwater_types::batch::Record;
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
 use highwater_types::{Offset, Timestamp, TopicName};
@@ -18,11 +18,11 @@ pub fn message_of(record: &Record) -> Message {
     for header in &record.headers {
         let Some(value) = header.value.as_deref() else { continue };
         let text = std::str::from_utf8(value).map(str::trim).unwrap_or_default();
-        let later = |by: u64| record.timestamp.as_ms().checked_add_unsigned(by).map(Timestamp::from_ms);
+        let later = |by: u64| record.timestamp.plus_ms(by);
         match header.name.as_str() {
             DELIVER_AT => message.deliver_at = date_of(text).or(message.deliver_at),
-            DELAY => message.deliver_at = span_ms(text).and_then(later).or(message.deliver_at),
-            TTL => message.expires_at = span_ms(text).and_then(later).or(message.expires_at),
+            DELAY => message.deliver_at = span_ms(text).map(later).or(message.deliver_at),
+            TTL => message.expires_at = span_ms(text).map(later).or(message.expires_at),
             TENANT => message.tenant = Tenant::new(hash(value)),
             _ => {}
         }
@@ -100,20 +100,12 @@ fn is_address((topic, group): (&str, &str)) -> bool {
 
 /// Parses milliseconds, or a time span with its unit.
 fn span_ms(text: &str) -> Option<u64> {
-    if let Ok(ms) = text.parse() {
-        return Some(ms);
-    }
-    humantime::parse_duration(text).ok().and_then(|span: Duration| u64::try_from(span.as_millis()).ok())
+    text.parse().ok().or_else(|| parse_duration(text).ok().map(ms))
 }
 
 /// Parses milliseconds since the epoch, or an RFC 3339 date.
 fn date_of(text: &str) -> Option<Timestamp> {
-    if let Ok(ms) = text.parse() {
-        return Some(Timestamp::from_ms(ms));
-    }
-    let date = humantime::parse_rfc3339(text).ok()?;
-    let since = date.duration_since(std::time::UNIX_EPOCH).ok()?;
-    i64::try_from(since.as_millis()).ok().map(Timestamp::from_ms)
+    text.parse().ok().map(Timestamp::from_ms).or_else(|| parse_time(text))
 }
 
 /// Returns the 64-bit FNV-1a hash, which is the same on every node and in every version. No new leader relies on that,
@@ -163,6 +155,9 @@ mod tests {
         assert_eq!(read(&[("delay", "500")]).deliver_at, at(1_500));
         assert_eq!(read(&[("delay", "2m")]).deliver_at, at(121_000));
         assert_eq!(read(&[("deliver-at", "1970-01-01T00:01:00Z")]).deliver_at, at(60_000));
+        assert_eq!(read(&[("deliver-at", "1970-01-01T02:01:00+02:00")]).deliver_at, at(60_000));
+        assert_eq!(read(&[("deliver-at", "9999-12-31T23:59:59Z")]).deliver_at, at(253_402_300_799_000));
+        assert_eq!(read(&[("delay", "9223372036854775807")]).deliver_at, at(i64::MAX));
         assert_eq!(read(&[("deliver-at", "77")]).deliver_at, at(77));
         assert_eq!(read(&[("ttl", "1s")]).expires_at, at(2_000));
         assert_eq!(read(&[("priority", "9")]).priority, Priority::MAX);
@@ -173,9 +168,14 @@ mod tests {
     #[test]
     fn what_cannot_be_read_counts_as_absent() {
         let plain = read(&[]);
-        for (name, value) in
-            [("delay", "soon"), ("deliver-at", "tomorrow"), ("ttl", "-1"), ("priority", "high"), ("Delay", "5")]
-        {
+        for (name, value) in [
+            ("delay", "soon"),
+            ("deliver-at", "tomorrow"),
+            ("ttl", "-1"),
+            ("priority", "high"),
+            ("Delay", "5"),
+            ("ttl", "18446744073709551615s 1000ms"),
+        ] {
             assert_eq!(read(&[(name, value)]), plain, "{name}: {value}");
         }
         assert_eq!(plain.offset, Offset::ZERO);
