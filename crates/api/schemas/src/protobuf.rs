@@ -1,7 +1,10 @@
 //! Compiles `.proto` files, and writes their messages as JSON. Fields keep the names of the schema, and those without
 //! presence are shown with their defaults, so that a filter finds them.
 
+mod options;
+
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -31,9 +34,12 @@ impl FileResolver for Texts {
         let text = self.0.get(name).ok_or_else(|| protox::Error::file_not_found(name))?;
         // Some serializers register a compiled file in base64, and some registries return it as it is.
         let compiled = BASE64_STANDARD.decode(text).ok().and_then(|it| FileDescriptorProto::decode(&it[..]).ok());
-        let named =
-            |file| File::from_file_descriptor_proto(FileDescriptorProto { name: Some(name.to_owned()), ..file });
-        compiled.map_or_else(|| File::from_source(name, text), |file| Ok(named(file)))
+        let mut file = match compiled {
+            Some(file) => FileDescriptorProto { name: Some(name.to_owned()), ..file },
+            None => File::from_source(name, text)?.file_descriptor_proto().clone(),
+        };
+        options::keep_plain(&mut file);
+        Ok(File::from_file_descriptor_proto(file))
     }
 }
 
@@ -53,7 +59,12 @@ impl Schema {
         compiler.descriptor_pool().get_file_by_name(name).map(Self).ok_or_else(|| format!("{name} is missing"))
     }
 
-    pub(crate) fn decode(&self, Frame { path, payload, .. }: Frame) -> Result<String> {
+    /// The library accepts some invalid schemas, such as a map without a key, and panics when it uses them.
+    pub(crate) fn decode(&self, frame: Frame) -> Result<String> {
+        catch_unwind(AssertUnwindSafe(|| self.to_json(frame))).map_err(|_| "the schema is invalid")?
+    }
+
+    fn to_json(&self, Frame { path, payload, .. }: Frame) -> Result<String> {
         let mut input = &payload[..];
         let path = match path {
             TypePath::BeforePayload => take_path(&mut input)?,
@@ -80,6 +91,7 @@ fn depth_of(text: &str) -> usize {
         let length = match first {
             '/' if rest.starts_with("//") => after("\n", 2),
             '/' if rest.starts_with("/*") => after("*/", 2),
+            '#' => after("\n", 1),
             '"' | '\'' => string_length(rest, first),
             _ => first.len_utf8(),
         };
@@ -205,5 +217,23 @@ mod tests {
         assert!(decode(&[&[0], &nested[..]].concat()).unwrap_err().contains("64 levels"));
         let deep = "message A { /* } */ option a = \"}\"; ".repeat(50_000);
         assert!(Schema::compile("a", [("a".to_owned(), deep)].into()).unwrap_err().contains("32 levels"));
+    }
+
+    #[test]
+    fn no_option_exhausts_the_stack() {
+        let compile = |text| Schema::compile("a", [("a".to_owned(), text)].into());
+        let head = r#"import "google/protobuf/descriptor.proto"; message N { optional N n = 1; optional int32 v = 2; }
+            extend google.protobuf.MessageOptions { optional N o = 50000; }
+            enum E { option allow_alias = true; A = 0; B = 0; } message M { option (o)"#;
+        compile(format!("{head}{}.v = 1; }}", ".n".repeat(20_000))).unwrap();
+        assert!(compile(format!("{head} = {{{}", "n { #}\n".repeat(20_000))).unwrap_err().contains("32 levels"));
+    }
+
+    #[test]
+    fn a_map_without_a_key_is_an_error() {
+        let text = "message A { repeated E e = 1; message E { option map_entry = true; } }";
+        let schema = Schema::compile("a", [("a".to_owned(), text.to_owned())].into()).unwrap();
+        let frame = Frame::of(&b"\0\0\0\0\x07\0\x0a\0"[..].to_vec().into(), None).unwrap();
+        assert_eq!(schema.decode(frame), Err("the schema is invalid".to_owned()));
     }
 }
