@@ -29,6 +29,7 @@ use crate::{ProviderError, ProviderOptions};
 /// The largest answer of the provider.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 const REDIRECTS_MAX: usize = 5;
+const CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Fetches documents.
 #[derive(Debug)]
@@ -39,13 +40,21 @@ pub(crate) struct Fetcher {
     token_file: Option<PathBuf>,
 }
 
+/// The addresses of a host share the timeout, so a silent one leaves time for the others.
+fn tcp() -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    tcp
+}
+
 impl Fetcher {
     pub(crate) fn new(options: &ProviderOptions) -> Result<Self, ProviderError> {
         let tls = config(options.authority.as_deref())?;
         let https = || HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http().enable_http1();
         let client = Client::builder(TokioExecutor::new());
         Ok(Self {
-            direct: client.build(https().build()),
+            direct: client.build(https().wrap_connector(tcp())),
             by_proxy: options.proxy.as_ref().map(|proxy| client.build(https().wrap_connector(proxy.tunnel()))),
             token_file: options.token_file.clone(),
         })
@@ -118,7 +127,7 @@ impl Proxy {
     }
 
     fn tunnel(&self) -> Tunnel<HttpConnector> {
-        self.login.clone().into_iter().fold(Tunnel::new(self.address.clone(), HttpConnector::new()), Tunnel::with_auth)
+        self.login.clone().into_iter().fold(Tunnel::new(self.address.clone(), tcp()), Tunnel::with_auth)
     }
 }
 

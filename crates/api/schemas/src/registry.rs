@@ -214,5 +214,9 @@ async fn connections() -> std::result::Result<Connections, Box<dyn std::error::E
         .with_root_certificates(roots);
     let connector =
         HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth()).https_or_http().enable_http1();
-    Ok(Client::builder(TokioExecutor::new()).build(connector.build()))
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    // The addresses of the host share it, so a silent one leaves time for the others.
+    tcp.set_connect_timeout(Some(TIMEOUT));
+    Ok(Client::builder(TokioExecutor::new()).build(connector.wrap_connector(tcp)))
 }

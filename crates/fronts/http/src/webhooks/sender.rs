@@ -27,6 +27,8 @@ use super::response::Response;
 
 /// The most calls with messages of all webhooks of a node at the same time; each takes an open file.
 const CALLS_MAX: usize = 512;
+/// The addresses of a host share this time, so that a silent one does not use up the default timeout of a call.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the five seconds after which many servers close an idle connection, which would fail an attempt.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The body of an answer is read within these limits: for the reason of a failure, and to use the connection again.
@@ -61,7 +63,7 @@ impl Sender {
             Ok(Response { status, error, retry_after_ms }) => (entry.end(Some(status), error), retry_after_ms),
             Err(error) => {
                 let causes = std::iter::successors(Some(&*error as &dyn Error), |error| (*error).source());
-                let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+                let cause = causes.last().map(describe).unwrap_or_default();
                 (entry.end(None, Some(format!("the call failed: {cause}"))), 0)
             }
         }
@@ -80,6 +82,13 @@ impl Sender {
         let body = timeout(ANSWER_TIMEOUT, Limited::new(body, ANSWER_BYTES_MAX).collect()).await;
         let body = body.ok().and_then(Result::ok).unwrap_or_default().to_bytes();
         Ok(Response::of(&head, &body, call.webhook, self.clock.now()))
+    }
+}
+
+fn describe(cause: &(dyn Error + 'static)) -> String {
+    match cause.downcast_ref::<std::io::Error>() {
+        Some(error) if error.kind() == std::io::ErrorKind::TimedOut => "the connection timed out".to_owned(),
+        _ => cause.to_string(),
     }
 }
 
@@ -107,6 +116,7 @@ async fn connections(destinations: Destinations) -> Result<Connections, Failure>
     let mut plain = HttpConnector::new_with_resolver(destinations);
     plain.enforce_http(false);
     plain.set_nodelay(true);
+    plain.set_connect_timeout(Some(CONNECT_TIMEOUT));
     let connector =
         HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(plain);
     Ok(Client::builder(TokioExecutor::new())
