@@ -92,6 +92,14 @@ def test_an_endpoint_can_leave_and_return_unless_a_user_has_protected_its_subscr
     assert listed(service, topic) == [arn]
 
 
+def test_a_filter_reads_the_body_that_its_subscription_gets(service, topic, endpoint):
+    endpoint.subscribe(service, topic, FilterPolicy='{"k": ["a"]}', FilterPolicyScope="MessageBody", **RAW)
+    selected, other = '{"k": "a"}', '{"k": "b"}'
+    for texts in ({"default": selected, "http": other}, {"default": selected, "sqs": other}):
+        service.publish(TopicArn=topic, Message=json.dumps(texts), MessageStructure="json")
+    assert [it.body for it in endpoint.got(1)] == [selected]
+
+
 def test_failures_are_retried_by_the_policy_and_end_in_the_dead_letter_queue(admin, service, topic, endpoint):
     dead = Queue.create(admin.client())
     policy = retries(2, requestPolicy={"headerContentType": "text/csv"})

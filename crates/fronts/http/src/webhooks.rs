@@ -8,6 +8,7 @@ mod request;
 mod response;
 mod sender;
 mod signature;
+mod throttle;
 mod worker;
 
 use std::collections::BTreeMap;

@@ -81,12 +81,33 @@ impl Filter {
             return true;
         }
         let read = match self.reads_body {
-            true => content.body.get_or_init(|| content.text.parse().unwrap_or_default()),
+            true => content.body.get_or_init(|| parse_body(content.text)),
             false => &content.attributes,
         };
         // At Amazon, not even `"exists": false` selects a message without any key.
         read.as_object().is_some_and(|keys| !keys.is_empty()) && self.rule.matches(read, "")
     }
+}
+
+/// JSON allows half a surrogate pair, which JavaScript writes for a text that was cut inside an emoji. The parser does not.
+fn parse_body(text: &str) -> Json {
+    text.parse().or_else(|_| without_lone_surrogates(text).parse()).unwrap_or_default()
+}
+
+fn without_lone_surrogates(mut text: &str) -> String {
+    let unit = |escape: &str| u16::from_str_radix(escape.strip_prefix("\\u")?.get(..4)?, 16).ok();
+    let mut mended = String::new();
+    while let Some((before, escape)) = text.find('\\').map(|at| text.split_at(at)) {
+        let (length, replacement) = match (unit(escape), escape.get(6..).and_then(unit)) {
+            (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => (12, None),
+            (Some(0xd800..0xe000), _) => (6, Some("\u{fffd}")),
+            _ => (2, None),
+        };
+        let Some((escape, rest)) = escape.split_at_checked(length) else { break };
+        mended.extend([before, replacement.unwrap_or(escape)]);
+        text = rest;
+    }
+    mended + text
 }
 
 /// An object of a policy. All of its terms have to match.

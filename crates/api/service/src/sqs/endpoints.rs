@@ -66,11 +66,11 @@ pub struct NewEndpoint {
 
 impl SqsService {
     /// Subscribes an endpoint, unless it is subscribed. That takes the same permission as any other webhook.
-    pub async fn subscribe_endpoint<E: From<Refusal> + From<ApiError>>(
+    pub async fn subscribe_endpoint(
         &self,
         topic: &SnsTopic,
         NewEndpoint { url, authorization, mut arguments }: NewEndpoint,
-    ) -> Result<Subscription, E> {
+    ) -> Result<Result<Subscription, Refusal>> {
         let (service, source) = (&self.0, topic.exchange.name.clone());
         let name = format!("sns.{}", service.clock.unique_id().simple());
         let dead_letters = arguments.get(DEAD_LETTER_QUEUE).and_then(Value::as_str).map(str::to_owned);
@@ -83,7 +83,7 @@ impl SqsService {
         let binding =
             Binding { source, destination: Destination::Topic(name.clone()), key: String::new(), arguments, creator };
         let webhook = Webhook {
-            topic: TopicName::new(&name).map_err(ApiError::from)?,
+            topic: TopicName::new(&name)?,
             name,
             group: SQS_GROUP.to_owned(),
             url,
@@ -94,13 +94,13 @@ impl SqsService {
             earlier_secrets: Vec::new(),
         };
         if let Reply::Refused(refusal) = grant.end(self.add_endpoint(binding, &webhook).await)? {
-            return Err(refusal.into());
+            return Ok(Err(refusal));
         }
         let image = service.router.image();
         let found = image.subscription_like(&topic.exchange.name, &webhook).and_then(|it| Subscription::of(&image, it));
         let subscription = found.ok_or_else(no_subscription)?;
         service.until_led(subscription.queue().iter().map(|queue| partition_of(queue)).collect()).await;
-        Ok(subscription)
+        Ok(Ok(subscription))
     }
 
     async fn add_endpoint(&self, binding: Binding, webhook: &Webhook) -> Result<Reply> {

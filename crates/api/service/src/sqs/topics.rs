@@ -83,7 +83,7 @@ impl SnsTopic {
     pub async fn route<M: Send + Sync + 'static>(
         &self,
         (messages, bytes): (&[Arc<M>], usize),
-        content: fn(&M) -> Content<'_>,
+        content: impl Fn(&M) -> Content<'_> + Send + 'static,
     ) -> Result<Routed<M>> {
         let name = &self.exchange.name;
         if self.image.topology().subscriptions(name).nth(INLINE_WORK_MAX / bytes.max(1)).is_none() {
@@ -93,7 +93,7 @@ impl SnsTopic {
         blocking(move || topic.select(&messages, content)).await.map_err(|_| ApiError::shutting_down())
     }
 
-    fn select<M>(&self, messages: &[Arc<M>], content: fn(&M) -> Content<'_>) -> Routed<M> {
+    fn select<M>(&self, messages: &[Arc<M>], content: impl Fn(&M) -> Content<'_>) -> Routed<M> {
         let mut by_queue = BTreeMap::new();
         for message in messages {
             for binding in self.image.topology().selected(&self.exchange.name, &content(message)) {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
@@ -18,11 +18,12 @@ use highwater_service::webhooks::{CallPolicy, Webhook};
 use highwater_service::{Answer, Client};
 use highwater_types::{TopicId, TopicName};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 use super::lease;
 use super::request::{Call, Message};
 use super::sender::Sender;
+use super::throttle::Throttle;
 
 /// The outcome of a message for which no call was made. It delays the message no further.
 const UNSENT: Kind = Kind::Release(v1::Release { unsent: true });
@@ -60,13 +61,12 @@ pub(super) struct Worker {
     node: Client,
     sender: Arc<Sender>,
     assignment: Assignment,
-    /// The earliest start of the next call whose terms have a rate.
-    next_start: Mutex<Instant>,
+    throttle: Throttle,
 }
 
 impl Worker {
     pub(super) fn new(node: Client, sender: Arc<Sender>, assignment: Assignment) -> Self {
-        Self { next_start: Mutex::new(node.clock().instant()), node, sender, assignment }
+        Self { throttle: Throttle::new(node.clock().clone()), node, sender, assignment }
     }
 
     /// Works until the stream ends: after `drain` once all calls are settled, or by an error, which cancels them.
@@ -158,19 +158,10 @@ impl Worker {
         v1::Outcome { token: message.token, kind: Some(kind) }
     }
 
-    /// Returns the time at which a call may start, and keeps the next one an interval behind it.
-    fn reserve_start(&self, interval: Duration) -> Instant {
-        let mut next = self.next_start.lock().unwrap_or_else(PoisonError::into_inner);
-        let start = self.node.clock().instant().max(*next);
-        *next = start + interval;
-        start
-    }
-
     async fn call(&self, policy: &CallPolicy, message: Message<'_>) -> Kind {
-        if let Some(interval) = message.terms.map(CallTerms::interval).filter(|interval| !interval.is_zero()) {
-            sleep_until(self.reserve_start(interval)).await;
-        }
-        let Ok(_turn) = timeout(Duration::from_millis(policy.patience_ms()), self.sender.turns.acquire()).await else {
+        let interval = message.terms.map(CallTerms::interval).unwrap_or_default();
+        let turn = async { timeout(Duration::from_millis(policy.patience_ms()), self.sender.turns.acquire()).await };
+        let Ok(_turn) = self.throttle.pass(interval, turn).await else {
             return UNSENT;
         };
         let id = format!("msg_{}_{}_{}", self.assignment.topic_id, message.partition, message.record.offset);

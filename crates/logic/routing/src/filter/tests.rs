@@ -106,3 +106,9 @@ fn combinations_multiply_by_key_and_depth_and_add_up_by_alternative() {
         assert_eq!([most, most + 1].map(is_valid), [true, false], "{form}");
     }
 }
+
+#[test]
+fn half_a_surrogate_pair_does_not_hide_a_body() {
+    assert!(selects(r#"{"k":["😀\\ud83d"]}"#, r#"{"a":"\ud83d","k":"\ud83d\ude00\\ud83d","z":"\ude00\n"}"#));
+    assert!(!selects(r#"{"k":["a"]}"#, r#"{"k":"a","z":"\ü\"#));
+}

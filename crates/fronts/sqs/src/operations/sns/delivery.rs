@@ -65,19 +65,34 @@ pub(super) fn terms(topic: &Table, subscription: &Table) -> CallTerms {
 /// Returns why the text of a policy is invalid.
 pub(super) fn fault(text: &str, is_of_topic: bool) -> Option<String> {
     let (given, none) = (Table::from([(DELIVERY_POLICY, text.into())]), Table::default());
-    let unknown = unknown_field(&stored(&given)).map(|name| format!("Unrecognized field \"{name}\""));
-    unknown.or_else(|| parse(&if is_of_topic { effective(&given, &none) } else { effective(&none, &given) }).err())
+    let misplaced = misplaced(if is_of_topic { "topic" } else { "subscription" }, &stored(&given));
+    misplaced.or_else(|| parse(&if is_of_topic { effective(&given, &none) } else { effective(&none, &given) }).err())
 }
 
-fn unknown_field(policy: &Value) -> Option<String> {
-    const OTHERS: &str = "http guaranteed sicklyRetryPolicy minDelayTarget maxDelayTarget numRetries numNoDelayRetries \
-                          numMinDelayRetries numMaxDelayRetries backoffFunction maxReceivesPerSecond headerContentType";
-    let parts = || PARTS.into_iter().flat_map(<[&str; 2]>::from);
-    let is_known = |name: &str| OTHERS.split(' ').chain([OVERRIDES]).chain(parts()).any(|known| known == name);
-    policy
-        .as_object()?
-        .iter()
-        .find_map(|(name, value)| if is_known(name) { unknown_field(value) } else { Some(name.clone()) })
+/// Returns the first fault in the structure of a part, because a field in another place would have no effect.
+fn misplaced(part: &str, value: &Value) -> Option<String> {
+    let fields = match part {
+        _ if value.is_null() => return None,
+        "topic" => "http",
+        "subscription" => "healthyRetryPolicy sicklyRetryPolicy throttlePolicy requestPolicy guaranteed",
+        "http" => {
+            "defaultHealthyRetryPolicy defaultSicklyRetryPolicy defaultThrottlePolicy defaultRequestPolicy \
+             disableSubscriptionOverrides"
+        }
+        "throttlePolicy" | "defaultThrottlePolicy" => "maxReceivesPerSecond",
+        "requestPolicy" | "defaultRequestPolicy" => "headerContentType",
+        _ if part.ends_with("RetryPolicy") => {
+            "minDelayTarget maxDelayTarget numRetries numNoDelayRetries numMinDelayRetries numMaxDelayRetries \
+             backoffFunction"
+        }
+        OVERRIDES if !value.is_boolean() => return Some(format!("{part} must be true or false")),
+        _ => return None,
+    };
+    let Some(members) = value.as_object() else { return Some(format!("{part} must be an object")) };
+    members.iter().find_map(|(name, value)| match fields.split(' ').any(|field| field == name) {
+        true => misplaced(name, value),
+        false => Some(format!("Unrecognized field \"{name}\"")),
+    })
 }
 
 fn parse(policy: &Value) -> Result<CallTerms, String> {
@@ -187,5 +202,16 @@ mod tests {
             fault(json!({"numNoDelayRetries": 2, "numMaxDelayRetries": 2})),
             "numMaxDelayRetries must be between 0 and 1"
         );
+    }
+
+    #[test]
+    fn a_field_is_accepted_only_where_it_has_an_effect() {
+        let none = Table::default();
+        for (policy, is_of_topic) in [(effective_of_topic(&none), true), (effective(&none, &none), false)] {
+            assert_eq!(fault(&policy.to_string(), is_of_topic), None);
+            assert!(fault(&policy.to_string(), !is_of_topic).is_some(), "{policy}");
+        }
+        assert_eq!(fault(r#"{"numRetries": 5}"#, false).unwrap(), "Unrecognized field \"numRetries\"");
+        assert_eq!(fault(r#"{"throttlePolicy": 5}"#, false).unwrap(), "throttlePolicy must be an object");
     }
 }

@@ -82,12 +82,12 @@ impl Sqs {
             format!("Basic {}", BASE64_STANDARD.encode(pair))
         });
         let subscribed = self.service.subscribe_endpoint(topic, NewEndpoint { url, authorization, arguments }).await;
-        subscribed.map_err(|error: SqsError| match error.kind {
-            ErrorKind::InvalidParameterValue if !error.text.starts_with("Invalid parameter") => {
-                invalid(&format!("Endpoint Reason: {error}"))
+        match subscribed.map_err(SqsError::from) {
+            Err(error) if error.kind == ErrorKind::InvalidParameterValue => {
+                Err(invalid(&format!("Endpoint Reason: {error}")))
             }
-            _ => error,
-        })
+            decided => Ok(decided??),
+        }
     }
 
     pub(crate) fn confirmations(&self) -> Confirmations {

@@ -121,8 +121,13 @@ impl Topic {
 }
 
 impl Notification {
-    pub(super) fn content(&self) -> Content<'_> {
-        Content::new(self.attributes_as(compared), &self.message.body)
+    /// Returns what the filter policies of a protocol's subscriptions read.
+    pub(super) fn content(&self, protocol: Protocol) -> Content<'_> {
+        Content::new(self.attributes_as(compared), self.variant(protocol).0)
+    }
+
+    pub(super) const fn has_one_body(&self) -> bool {
+        self.other_bodies.is_none()
     }
 
     /// Returns the copy for a subscription with raw delivery.

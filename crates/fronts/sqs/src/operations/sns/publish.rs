@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use highwater_proto::v1;
 use highwater_routing::table::Table;
 use highwater_service::sqs::record::{header, text_of};
-use highwater_service::sqs::{NewRecord, Routed, SqsQueue, Subscription};
+use highwater_service::sqs::{NewRecord, Routed, SnsTopic, SqsQueue, Subscription};
 use highwater_types::protocol_headers::SNS_MESSAGE_ID;
 use highwater_types::{Operation, Timestamp};
 use uuid::Uuid;
@@ -51,7 +51,7 @@ impl Sqs {
             Ok(sent)
         };
         let mut sent: Vec<Sent> = publications.into_iter().map(accept).collect::<Result<_>>()?;
-        let routed = found.route((&accepted, bytes), Notification::content).await?;
+        let routed = route(&found, &accepted, bytes).await?;
         let routed = if topic.is_fifo { routed } else { self.signed(&topic, routed).await? };
         let copy = |message: &Notification, subscription: &Subscription, queue: &SqsQueue| {
             self.copy_for((&topic, &found.exchange.arguments), message, subscription, queue)
@@ -113,6 +113,19 @@ impl Sqs {
         }
         copy
     }
+}
+
+/// Selects the subscriptions for messages. Each filter policy reads the body that its subscription would get.
+async fn route(topic: &SnsTopic, messages: &[Arc<Notification>], bytes: usize) -> Result<Routed<Notification>> {
+    let mut routed = Vec::new();
+    for protocol in Protocol::ALL {
+        let selected = topic.route((messages, bytes), move |message| message.content(protocol)).await?;
+        if messages.iter().all(|message| message.has_one_body()) {
+            return Ok(selected);
+        }
+        routed.extend(selected.into_iter().filter(|(subscription, _)| Protocol::of(subscription) == protocol));
+    }
+    Ok(routed)
 }
 
 fn is_raw(subscription: &Subscription) -> bool {

@@ -16,7 +16,7 @@ use super::delivery::{self, DELIVERY_POLICY};
 use super::endpoints::ENDPOINT;
 use super::{Page, Texts, if_found, invalid};
 use crate::operations::redrive::REDRIVE_POLICY;
-use crate::operations::{Account, Result, Sqs};
+use crate::operations::{Account, ErrorKind, Result, Sqs};
 
 const OTHER_PROTOCOLS: [&str; 6] = ["email", "email-json", "sms", "application", "lambda", "firehose"];
 const DIFFERENT: &str = "Attributes Reason: Subscription already exists with different attributes";
@@ -108,10 +108,10 @@ impl Sqs {
         let changed = self.set_binding(binding, true).await;
         // Another client may have subscribed the queue at the same time, with another id.
         let now = self.service.topic("bind", Read, &topic.exchange.name)?.and_then(|it| it.subscription_of(queue));
+        // The caller compares its attributes, which are all that such a refusal can be about.
+        let is_decided = changed.as_ref().err().is_none_or(|error| error.kind == ErrorKind::InvalidParameterValue);
         match now.filter(|it| !it.is_of_endpoint()) {
-            Some(subscription) if changed.as_ref().err().is_none_or(|error| error.text.ends_with(DIFFERENT)) => {
-                Ok(subscription)
-            }
+            Some(subscription) if is_decided => Ok(subscription),
             _ => changed.and(Err(no_subscription().into())),
         }
     }
