@@ -23,6 +23,44 @@ def test_a_blocked_read_waits_for_a_stream_that_does_not_exist_yet(here, there, 
         assert read.result(SECONDS_MAX) == [[key, [(added, {"a": "1"})]]]
 
 
+def at_once(client, commands):
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(lambda command: client.execute_command(*command.split()), commands))
+
+
+def test_concurrent_trims_leave_the_length_that_each_asks_for(here, key):
+    fill(here, key, 10)
+    for _ in range(40):
+        take(here, key, noack=True)
+        at_once(here, [f"XADD {key} MAXLEN 10 ACKED * a 1"] * 9)
+        assert here.xlen(key) == 10
+
+
+def test_acks_beside_a_rewind_do_not_hide_their_entries(here, key):
+    ids = fill(here, key, 12)
+    for _ in range(20):
+        assert [it for it, _ in take(here, key)] == ids
+        at_once(here, [f"XGROUP SETID {key} g 0", *(f"XACK {key} g {it}" for it in ids)])
+
+
+def test_a_read_with_claims_passes_over_deleted_entries_and_returns_all_that_it_takes(nodes, key):
+    here = connect(nodes)
+    ids = fill(here, key, 4)
+    take(here, key, "first")
+    here.xdel(key, ids[0])
+    here.set_response_callback("XREADGROUP", lambda answer, **_: str(answer))
+    read = here.execute_command(*f"XREADGROUP GROUP g second COUNT 2 MAXSIZE 1 CLAIM 0 STREAMS {key} >".split())
+    assert [it for it in ids if it in read] == ids[1:3]
+    assert [it["consumer"] for it in here.xpending_range(key, "g", "-", "+", 9)] == "first second second first".split()
+
+
+def test_a_repeated_entry_is_known_by_its_fields_in_any_order(here, key):
+    def add(fields):
+        return here.execute_command(*f"XADD {key} IDMPAUTO p * {fields}".split())
+
+    assert add("a 1 b 2") == add("b 2 a 1") != add('value {"a":"1","b":"2"}')
+
+
 def test_blocked_consumers_share_the_entries(nodes, here, key):
     fill(here, key, 0)
     with ThreadPoolExecutor(6) as threads:

@@ -18,6 +18,7 @@ mod groups;
 mod keys;
 mod leader;
 mod other_topics;
+mod turns;
 
 use std::sync::Arc;
 

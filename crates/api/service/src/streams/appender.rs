@@ -22,18 +22,20 @@ use tokio::sync::{mpsc, oneshot};
 use self::batches::Slot;
 use super::calls::{Added, Additions, LastId, Refused, Trim};
 use super::leader::Log;
+use super::turns::Turns;
 use crate::local_replica::LocalReplica;
 use crate::{ApiError, Result, Service, locked};
 
 /// The capacity of a task's queue, and the most jobs of one round.
 const JOBS_MAX: usize = 256;
 
-/// The tasks of this node, and the streams that it trims in the background.
+/// The tasks of this node, the streams that it trims in the background, and the turns of its calls.
 #[derive(Debug, Default)]
 pub(crate) struct Appenders {
     queues: Mutex<BTreeMap<TopicId, mpsc::Sender<Job>>>,
     /// Each with the trim that an addition has asked for since.
     trimming: Mutex<BTreeMap<TopicId, Option<Trim>>>,
+    pub(super) turns: Turns,
 }
 
 struct Job {

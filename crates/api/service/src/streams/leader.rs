@@ -7,6 +7,7 @@ mod expiry;
 mod groups;
 mod log;
 mod sweep;
+mod trim;
 mod values;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ pub(super) use self::delete::erase;
 pub(crate) use self::delete::keep_last_id;
 pub(super) use self::log::{ADDED_NOTE, Log};
 use super::calls::{Additions, Span, Summary};
+use super::turns::{Subject, Turn};
 use super::{Ids, StreamCall, StreamReply};
 use crate::forward::is_not_led;
 use crate::local_replica::LocalReplica;
@@ -48,10 +50,26 @@ pub(crate) async fn answer(
     if call.only_reads() {
         queue.confirm_leader().await?;
     }
+    let _turn = leader.turn(call).await;
     Ok(StreamReply { ids: leader.log().ids, ..leader.answer(call).await? })
 }
 
 impl Leader<'_> {
+    /// A group is moved alone, because a delivery or an ack of its old state would otherwise count in the new one.
+    async fn turn(&self, call: &StreamCall) -> Option<Turn<'_>> {
+        let is_alone = match call {
+            StreamCall::Place { creates: false, .. } => true,
+            StreamCall::Take(_)
+            | StreamCall::Ack { .. }
+            | StreamCall::Delete { acks: true, .. }
+            | StreamCall::Transfer { .. }
+            | StreamCall::Dismiss {} => false,
+            _ => return None,
+        };
+        let subject = Subject::Group(self.replica.topic.id, self.queue.group.clone());
+        Some(self.service.appenders.turns.take(subject, is_alone).await)
+    }
+
     /// Each future is boxed by itself, so that a waiting call is small.
     fn answer<'a>(&'a self, call: &'a StreamCall) -> BoxFuture<'a, Result<StreamReply>> {
         match call {
@@ -63,7 +81,7 @@ impl Leader<'_> {
             StreamCall::Delete { ids, references, acks } => Box::pin(self.delete(ids, *references, *acks)),
             StreamCall::Trim(trim) => Box::pin(async {
                 self.queue.confirm_leader().await?;
-                delete::trim(self.replica, *trim).await.map(StreamReply::counted)
+                trim::trim(self.service, self.replica, *trim).await.map(StreamReply::counted)
             }),
             StreamCall::SetLast(last) => Box::pin(async {
                 Ok(StreamReply {
@@ -109,7 +127,7 @@ impl Leader<'_> {
         }
         if let Some(trim) = additions.trim.filter(|_| added.iter().any(|it| matches!(it, super::Added::Stored(_)))) {
             // The entries are stored in any case, and the next trim catches up.
-            let _not_led = Box::pin(delete::trim_after_add(self.service, self.replica, trim)).await;
+            let _not_led = Box::pin(trim::after_add(self.service, self.replica, trim)).await;
         }
         let failure = failure.map(|error| Proto(crate::forward::retry_here(error).to_message()));
         Ok(StreamReply { added, failure, ..StreamReply::default() })

@@ -25,6 +25,24 @@ fn id_of(text: &str) -> RecordId {
 }
 
 #[test]
+fn a_read_that_waits_for_the_last_entry_gets_the_first_that_arrives() {
+    simulate(3, async |cluster| {
+        let add = async {
+            let mut client = connect(cluster, 0).await.unwrap();
+            pass_seconds(1).await;
+            client.call(&["MULTI"]).await;
+            for id in ["1", "2", "3"] {
+                client.call(&["XADD", QUEUE, id, "value", id]).await;
+            }
+            client.call(&["EXEC"]).await
+        };
+        Scene::new(cluster, new).await;
+        let (read, _) = tokio::join!(ask(cluster, 1, "XREAD BLOCK 0 STREAMS @ +"), add);
+        assert_eq!(read.unwrap().read_entries(), [("1-0".to_owned(), "1".to_owned())]);
+    });
+}
+
+#[test]
 fn an_id_names_one_entry_under_faults_and_jumping_clocks() {
     simulate(3, async |cluster| {
         Scene::new(cluster, new).await;

@@ -30,12 +30,13 @@ struct Request<'a> {
     block: Option<Duration>,
     needs_no_ack: bool,
     claim_idle_ms: Option<u64>,
+    has_waited: bool,
 }
 
 enum Source {
     /// The entries from an id on; there is none behind the highest.
     Stream(Stream, Option<RecordId>),
-    /// The last entry, or else those from an id on.
+    /// The last entry, or else the first that arrives from an id on.
     Last(Stream, Option<RecordId>),
     New(Group),
     /// The consumer's pending entries from an id on.
@@ -136,6 +137,9 @@ impl<'a> Request<'a> {
         let found = match source {
             Source::Stream(_, None) | Source::Pending(_, None) => Entries::default(),
             Source::Stream(stream, Some(first)) => stream.read(*first, limits).await?,
+            Source::Last(stream, Some(first)) if self.has_waited => {
+                stream.read(*first, Limits { count: 1, ..limits }).await?
+            }
             Source::Last(stream, _) => {
                 stream.range(Span { is_reversed: true, ..Span::from(RecordId::MIN, 1) }).await?.unwrap_or_default()
             }
@@ -192,7 +196,8 @@ impl<'a> Request<'a> {
         let (found, mut count) = (group.fetch(&messages).await?, 0);
         for (message, entry) in with_entries(&messages, &found) {
             match (entry, is_claim) {
-                _ if count > 0 && self.total_bytes.is_some() && reply.bytes.len() >= limits.bytes => break,
+                // Claimed entries belong to the client already, so it has to get them all.
+                (_, false) if count > 0 && self.total_bytes.is_some() && reply.bytes.len() >= limits.bytes => break,
                 (Some(entry), false) => reply.entry(entry),
                 (None, false) => reply.array(2).id(message.id).null_array(),
                 (Some(entry), true) => {
@@ -264,7 +269,7 @@ impl<'a> Request<'a> {
 }
 
 pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
-    let request = Request::read(&mut call.args, call.name == "xreadgroup")?;
+    let mut request = Request::read(&mut call.args, call.name == "xreadgroup")?;
     let (words, mut sources): (Vec<&[u8]>, _) = (call.args.clone().collect(), Vec::new());
     let (keys, ids) = words.split_at(words.len() / 2);
     for (key, id) in keys.iter().zip(ids) {
@@ -294,6 +299,7 @@ pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
         call.peer.is_blocked.store(!left.is_zero(), Ordering::Relaxed);
         let is_late = left.is_zero() || timeout(left, request.wait(&sources)).await.is_err();
         call.peer.is_blocked.store(false, Ordering::Relaxed);
+        request.has_waited = true;
         if is_late {
             call.reply().null_array();
             break;

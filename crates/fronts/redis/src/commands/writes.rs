@@ -66,12 +66,23 @@ pub(super) fn add(mut args: Args<'_>) -> Result<Write<'_>> {
     if id == (IdChoice::All { id: RecordId::MIN }) {
         return Err("ERR The ID specified in XADD must be greater than 0-0".into());
     }
+    let identity = idempotence.map(|(producer, id)| identity(producer, id, args.clone()));
     let (value, header) = fields::encode(args);
-    let key_of = |(producer, id): (&[u8], Option<&[u8]>)| {
-        [&producer.len().to_be_bytes(), producer, id.unwrap_or(&value)].concat()
-    };
-    let entry = NewEntry { id, key: idempotence.map(key_of).map(Bytes::from), value, header };
-    Ok(Write(Target::Add { key, trim, creates }, Content::Entry(entry)))
+    Ok(Write(Target::Add { key, trim, creates }, Content::Entry(NewEntry { id, key: identity, value, header })))
+}
+
+/// Returns the key by which a repeated entry is recognized: its producer, and its id or else its fields in any order.
+fn identity(producer: &[u8], id: Option<&[u8]>, mut fields: Args<'_>) -> Bytes {
+    let mut pairs: Vec<_> =
+        std::iter::from_fn(|| Some([fields.next().filter(|_| id.is_none())?, fields.next()?])).collect();
+    pairs.sort_unstable();
+    let mut key = Vec::new();
+    for word in [producer].into_iter().chain(pairs.into_iter().flatten()) {
+        key.extend(word.len().to_be_bytes());
+        key.extend(word);
+    }
+    key.extend(id.unwrap_or_default());
+    key.into()
 }
 
 pub(super) fn ack(mut args: Args<'_>) -> Result<Write<'_>> {

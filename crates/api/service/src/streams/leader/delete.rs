@@ -1,21 +1,16 @@
-//! Deletes single entries of a stream, and trims it.
+//! Deletes single entries of a stream.
 
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{Assignment, RangeSet, limits};
-use highwater_types::{ErrorCode, Offset, OffsetRange, RecordId};
+use highwater_types::{ErrorCode, OffsetRange, RecordId};
 
 use super::{Leader, Log};
 use crate::forward::done_in_part;
-use crate::local_replica::LocalReplica;
-use crate::queues::LocalQueue;
 use crate::streams::StreamReply;
-use crate::streams::calls::{Keep, References, Removal, Trim};
-use crate::{ApiError, Result, Service};
-
-/// A lazy trim removes multiples of this many entries, so that most additions need no further record.
-const LAZY_STEP: u64 = 100;
+use crate::streams::calls::{References, Removal};
+use crate::{ApiError, Result};
 
 impl Leader<'_> {
     pub(super) async fn delete(&self, ids: &[RecordId], references: References, acks: bool) -> Result<StreamReply> {
@@ -113,105 +108,4 @@ pub(in crate::streams) async fn erase(log: Log<'_>, erasure: Erasure) -> Result<
 pub(crate) async fn keep_last_id(partition: &PartitionHandle) -> Result<()> {
     let log = Log::of_stream(partition);
     erase(log, Erasure { last_id: log.last_id(true).await?, ..Erasure::default() }).await.map(drop)
-}
-
-/// Trims a stream after an addition, which waits only for an exact trim.
-pub(super) async fn trim_after_add(service: &Service, replica: &LocalReplica, trim: Trim) -> Result<()> {
-    if trim.lazy_max.is_none() {
-        return self::trim(replica, trim).await.map(drop);
-    }
-    let is_due = match trim.keep {
-        Keep::Last { count } => Log::of_stream(&replica.handle).length() >= count.saturating_add(LAZY_STEP),
-        Keep::From { .. } => true,
-    };
-    if is_due && service.appenders.begin_trim(replica.topic.id, trim) {
-        let (replica, node) = (replica.clone(), service.as_node());
-        service.shutdown.spawn_background(async move {
-            let mut next = Some(trim);
-            while let Some(trim) = next {
-                let is_unfinished = self::trim(&replica, trim)
-                    .await
-                    .is_ok_and(|count| count > 0 && Some(count + LAZY_STEP) > trim.lazy_max);
-                next = node.appenders.next_trim(replica.topic.id, is_unfinished.then_some(trim));
-            }
-        });
-    }
-    Ok(())
-}
-
-/// Returns the number of entries that it has removed.
-pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
-    let (log, queue) = (Log::of_stream(&replica.handle), LocalQueue::without_group(replica.handle.clone())?);
-    let all = log.offsets();
-    let (end, excess) = match trim.keep {
-        Keep::Last { count } => (all.end, log.length().saturating_sub(count)),
-        Keep::From { id } => {
-            let end = log.seek(id).await?;
-            (end, kept_count(log, OffsetRange::new(all.start, end)))
-        }
-    };
-    let count = trim.lazy_max.map_or(excess, |max| excess.min(max) / LAZY_STEP * LAZY_STEP);
-    if count == 0 {
-        return Ok(0);
-    }
-    if trim.references == References::Respect {
-        let offsets = [OffsetRange::new(all.start, end)].into_iter().collect();
-        return erase_first(log, &queue.released_by_all(offsets, RecordId::MIN).await?, count).await;
-    }
-    let below = match trim.keep {
-        // Only a read finds the records between transactions.
-        Keep::Last { count: kept }
-            if count == excess
-                && !log.partition.unerased_holes().is_empty()
-                && log.partition.erased().ranges().is_empty() =>
-        {
-            log.partition.shift(all.end, 0_i64.saturating_sub_unsigned(kept), false).await?
-        }
-        _ => after_first(log, OffsetRange::new(all.start, end), count),
-    };
-    let last_id =
-        if kept_count(log, OffsetRange::new(below, all.end)) == 0 { log.last_id(false).await? } else { RecordId::MIN };
-    let earlier = (trim.references == References::End).then(|| log.partition.erased());
-    let (trimmed, _) = erase(log, Erasure { below, last_id, ..Erasure::default() }).await?;
-    if let Some(erased) = earlier {
-        queue.assign_in_all(Assignment::ForgetBelow { offset: below, erased }).await?;
-    }
-    Ok(trimmed)
-}
-
-/// Erases the first `count` entries in some ranges, and returns how many there were.
-async fn erase_first(log: Log<'_>, candidates: &RangeSet, mut count: u64) -> Result<u64> {
-    let (mut ranges, holes, mut erased) = (Vec::new(), log.partition.unerased_holes(), 0);
-    for range in candidates.iter() {
-        let taken = kept_count(log, range).min(count);
-        let (mut start, end) = (range.start, after_first(log, range, taken));
-        for empty in holes.within(OffsetRange::new(start, end)).empty_ranges().chain([OffsetRange::new(end, end)]) {
-            ranges.extend(Some(OffsetRange::new(start, empty.start)).filter(|part| !part.is_empty()));
-            start = empty.end;
-        }
-        count -= taken;
-    }
-    for ranges in ranges.chunks(limits::REQUEST_ERASED_MAX) {
-        let erasure = Erasure { ranges: ranges.to_vec(), last_id: log.last_id(false).await?, ..Erasure::default() };
-        erased += erase(log, erasure).await?.1.iter().sum::<u64>();
-    }
-    Ok(erased)
-}
-
-fn kept_count(log: Log<'_>, range: OffsetRange) -> u64 {
-    log.partition.erased().kept_count(range, &log.partition.unerased_holes())
-}
-
-/// Returns the offset behind the first `count` entries of a range.
-fn after_first(log: Log<'_>, range: OffsetRange, mut count: u64) -> Offset {
-    let (erased, holes) = (log.partition.erased(), log.partition.unerased_holes());
-    let mut end = range.start;
-    for part in erased.ranges().missing(OffsetRange::new(range.start.max(erased.below()), range.end)) {
-        if count == 0 {
-            break;
-        }
-        end = holes.after_first(part, count);
-        count = count.saturating_sub(holes.records(part));
-    }
-    end
 }

@@ -33,7 +33,7 @@ impl LeaseTable {
             });
         }
         let (mut messages, mut next) = (Vec::new(), None);
-        for (looked, id) in self.candidates(transfer, max, now).into_iter().enumerate() {
+        for (looked, id) in self.candidates(transfer, max, now, is_erased).into_iter().enumerate() {
             let is_scan = matches!(transfer.selection, Selection::From { .. });
             if messages.len() == max || is_scan && looked == max * CANDIDATES_PER_MESSAGE {
                 next = Some(id);
@@ -49,7 +49,13 @@ impl LeaseTable {
         Reassigned { messages, next, ..Reassigned::default() }
     }
 
-    fn candidates(&self, transfer: &Transfer, max: usize, now: Moment) -> Vec<RecordId> {
+    fn candidates(
+        &self,
+        transfer: &Transfer,
+        max: usize,
+        now: Moment,
+        is_erased: &dyn Fn(Offset) -> bool,
+    ) -> Vec<RecordId> {
         let from = |first, name| self.assignments.within(first..=RecordId::MAX, name);
         match &transfer.selection {
             Selection::Ids { ids } => ids.clone(),
@@ -58,7 +64,10 @@ impl LeaseTable {
             }
             Selection::Own { first } => from(*first, transfer.to.as_ref()).map(|(id, _)| id).take(max).collect(),
             Selection::Idlest {} => {
-                let all = from(RecordId::MIN, None).map(|(id, message)| (Reverse(message.idle_ms(now)), id));
+                // The client would not learn of a deleted message here, so that stays for a claim which reports it.
+                let exists = |offset| !is_erased(offset) || self.assigned_lease(offset).is_some();
+                let all = from(RecordId::MIN, None).filter(|(_, message)| exists(message.offset));
+                let all = all.map(|(id, message)| (Reverse(message.idle_ms(now)), id));
                 let mut idle: Vec<_> = all.filter(|(idle_ms, _)| idle_ms.0 >= transfer.idle_ms_min).collect();
                 idle.sort_unstable();
                 idle.into_iter().map(|(_, id)| id).take(max).collect()
