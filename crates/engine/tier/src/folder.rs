@@ -18,39 +18,53 @@ pub const COPIES: &str = "compacted";
 
 /// A bucket, and the cache of a node for it. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Tier(Arc<Cache>, Option<TopicId>);
+pub struct Tier {
+    cache: Arc<Cache>,
+    home: Option<TopicId>,
+    is_replacement: bool,
+}
 
 impl Tier {
     /// Creates an empty cache of this size.
     pub fn new(bucket: Bucket, cache_bytes: usize) -> Self {
-        Self(Arc::new(Cache::new(bucket, cache_bytes)), None)
+        Self { cache: Arc::new(Cache::new(bucket, cache_bytes)), home: None, is_replacement: false }
     }
 
     /// Returns the tier for one topic, whose objects are stored under this id. A restored topic keeps its first one.
     #[must_use]
     pub fn with_home(&self, home: Option<TopicId>) -> Self {
-        Self(Arc::clone(&self.0), home)
+        Self { home, ..self.clone() }
+    }
+
+    /// States whether the bucket may have replaced a lost one, and so may lack what was uploaded earlier.
+    #[must_use]
+    pub fn with_replacement(self, is_replacement: bool) -> Self {
+        Self { is_replacement, ..self }
+    }
+
+    pub const fn is_replacement(&self) -> bool {
+        self.is_replacement
     }
 
     pub fn bucket(&self) -> &Bucket {
-        &self.0.bucket
+        &self.cache.bucket
     }
 
     /// Returns the size of what is in the cache.
     pub fn cached_bytes(&self) -> usize {
-        self.0.bytes()
+        self.cache.bytes()
     }
 
     /// Returns how much of a limited wait for the bucket is worth waiting. The time counts in which the node's downloads
     /// have brought nothing, so a stalled bucket delays the first readers, and not each of them again.
     pub fn patience(&self, limit: Duration) -> Duration {
-        limit.saturating_sub(self.0.silence())
+        limit.saturating_sub(self.cache.silence())
     }
 
     /// Returns the objects of a partition.
     pub fn folder(&self, partition: TopicPartition) -> Folder {
-        let partition = TopicPartition { topic: self.1.unwrap_or(partition.topic), ..partition };
-        Folder { cache: Arc::clone(&self.0), partition, is_copy: false }
+        let partition = TopicPartition { topic: self.home.unwrap_or(partition.topic), ..partition };
+        Folder { cache: Arc::clone(&self.cache), partition, is_copy: false }
     }
 }
 

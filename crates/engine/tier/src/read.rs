@@ -67,6 +67,35 @@ impl Folder {
         Ok(Vec::new())
     }
 
+    /// Fails if the bucket lacks the object with an offset. It downloads no records.
+    pub async fn check_object_at(&self, catalog: &Catalog, offset: Offset) -> Result<(), TierError> {
+        let Some(span) = self.find(catalog, offset, EVER).await? else { return Ok(()) };
+        self.extents(&span, offset).await.map(drop)
+    }
+
+    /// Returns the offsets from `start` on whose objects the bucket lacks, in order.
+    pub async fn lost(&self, catalog: &Catalog, start: Offset) -> Result<Vec<OffsetRange>, TierError> {
+        let (mut spans, mut lost) = (Vec::from_iter(catalog.spans.iter().rev().copied()), Vec::<OffsetRange>::new());
+        let names = if spans.is_empty() { Default::default() } else { self.names().await? };
+        while let Some(span) = spans.pop() {
+            if span.end <= start || (names.contains(&span.name) && !span.is_page()) {
+                continue;
+            }
+            if span.is_page() {
+                match self.unfold(&span).await {
+                    Err(error) if error.is_damage() => {}
+                    listed => {
+                        spans.extend(listed?.into_iter().rev());
+                        continue;
+                    }
+                }
+            }
+            let from = lost.pop_if(|last| last.end == span.start).map_or(span.start.max(start), |last| last.start);
+            lost.push(OffsetRange::new(from, span.end));
+        }
+        Ok(lost)
+    }
+
     pub async fn unfold(&self, page: &Span) -> Result<Vec<Span>, TierError> {
         self.list(page).await
     }

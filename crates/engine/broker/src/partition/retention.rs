@@ -34,7 +34,9 @@ impl Partition {
         self.warn_about_late_records(&policy);
         self.handle.carry.lock().is_pending = false;
         if settings.tiering().is_some() || self.handle.reader.catalog().end().is_some() {
-            return self.trim(self.handle.end_of_local_retention(settings)).await;
+            let trusts_uploads = self.handle.trusts_uploads().await;
+            self.handle.carry.lock().is_pending = !trusts_uploads;
+            return self.trim(self.handle.end_of_local_retention(settings, trusts_uploads)).await;
         }
         let failed = |reason| ReplicaError::Log { group: self.replica.group().to_owned(), reason };
         self.handle.seal_finished(settings).await.map_err(failed)?;

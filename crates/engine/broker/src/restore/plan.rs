@@ -28,7 +28,7 @@ pub struct PartitionPlan {
     pub records: OffsetRange,
     /// The largest timestamp of these records.
     pub newest: Option<Timestamp>,
-    /// The offsets that it is known to have had after these, and whose records the bucket lacks.
+    /// The offsets that it is known to have had among or after these, and whose records the bucket lacks.
     pub missing: Vec<OffsetRange>,
     pub(super) known_term: u64,
     pub(super) seed: Seed,
@@ -121,8 +121,11 @@ impl Source {
     async fn partition(&self, topic: &Topic, partition: PartitionId) -> Result<PartitionPlan> {
         let folder = self.tier.folder(TopicPartition { topic: topic.home(), partition });
         let stored = self.unless_damaged(folder.newest_manifest().await)?;
-        let copy =
-            if topic.settings.is_copied() { self.unless_damaged(whole_copy(folder.of_copy()).await)? } else { None };
+        let copy = if topic.settings.is_copied() {
+            self.unless_damaged(whole_copy(folder.clone().of_copy()).await)?
+        } else {
+            None
+        };
         let outline = self.outlines.get(&TopicPartition { topic: topic.id, partition }).cloned().unwrap_or_default();
         // A topic that has left the bucket no longer updates its manifests.
         let is_current = |manifest: &&Manifest| topic.settings.tiering().is_some() || manifest.catalog.end().is_some();
@@ -137,10 +140,13 @@ impl Source {
                 std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
         }
         let (index, state) = restored::state(manifest, &tiered, continues_at)?;
+        let mut missing = folder.lost(&tiered, records.start).await?;
+        missing
+            .extend(without_gaps(OffsetRange::new(records.end, known), [&manifest.gaps[..], &outline.gaps].concat()));
         Ok(PartitionPlan {
             records,
             newest: manifest.catalog.spans.iter().map(|span| span.newest).max().filter(|_| !records.is_empty()),
-            missing: without_gaps(OffsetRange::new(records.end, known), [&manifest.gaps[..], &outline.gaps].concat()),
+            missing,
             known_term: stored.iter().chain(&copy).map(|manifest| manifest.term).fold(outline.term, u64::max),
             seed: Seed { index, state, end: records.end, continues_at, made: self.clock.now(), copied },
         })

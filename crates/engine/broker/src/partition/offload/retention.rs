@@ -1,9 +1,11 @@
 //! Retention with a bucket: the leader decides where the partition begins, and each replica what stays on its disk.
 
+use std::time::Duration;
+
 use highwater_metadata::TopicSettings;
 use highwater_storage::log::{SealedSegment, segments_to_drop};
 use highwater_storage::{Boundary, RetentionPolicy};
-use highwater_tier::{Span, Step};
+use highwater_tier::{Span, Step, Tier, TierError};
 use highwater_types::{Offset, OffsetRange};
 
 use super::{GARBAGE_MAX, Result, Round};
@@ -11,13 +13,40 @@ use crate::partition::PartitionHandle;
 use crate::partition::retention::{KEEP_NOTHING, total_retention};
 use crate::planted::{Bug, is_planted};
 
+/// The longest wait for the answer whether an object exists. The next maintenance finds a later one in the cache.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl PartitionHandle {
+    /// Returns false unless the bucket is known to have the uploaded records that are still on disk. If it has replaced a lost
+    /// one, these may be the last copy. The oldest tells, because the others were uploaded later.
+    pub(in crate::partition) async fn trusts_uploads(&self) -> bool {
+        let reader = &self.reader;
+        let is_replacement = reader.cold.tier.as_ref().is_some_and(Tier::is_replacement);
+        let (true, Ok(folder)) = (is_replacement, reader.folder()) else { return true };
+        let (catalog, first) = (reader.catalog(), reader.log.state().log_start.max(reader.log_start()));
+        let check = Box::pin(folder.check_object_at(&catalog, first));
+        let checked = tokio::time::timeout(reader.patience(CHECK_TIMEOUT), check).await;
+        if let Ok(Err(TierError::Missing { key })) = &checked {
+            let text = format!(
+                "the new bucket lacks records of {}, which stay on disk: turn tiered storage off and on for the topic",
+                reader.replica.group()
+            );
+            folder.bucket().note_damage(key, text);
+        }
+        matches!(checked, Ok(Ok(())))
+    }
+
     /// Returns the end of the segments that are deleted, or that the bucket has and the disk need not keep.
-    pub(in crate::partition) fn end_of_local_retention(&self, settings: &TopicSettings) -> Option<Boundary> {
+    pub(in crate::partition) fn end_of_local_retention(
+        &self,
+        settings: &TopicSettings,
+        trusts_uploads: bool,
+    ) -> Option<Boundary> {
         let (catalog, committed) = (self.reader.catalog(), *self.reader.committed.borrow());
         let uploaded =
             if is_planted(Bug::OnlyCopyDeleted) && catalog.pending.is_some() { Some(committed) } else { catalog.end() };
-        let by_upload = uploaded.and_then(|end| self.local_boundary(settings, end.min(committed)));
+        let by_upload =
+            uploaded.filter(|_| trusts_uploads).and_then(|end| self.local_boundary(settings, end.min(committed)));
         let deleted_below = self.reader.deleted_below.get().min(committed);
         let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.now(), deleted_below);
         by_upload.into_iter().chain(by_deletion).max_by_key(|boundary| boundary.id)

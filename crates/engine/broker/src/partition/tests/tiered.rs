@@ -37,18 +37,27 @@ impl Tiered {
     }
 
     async fn on(rig: Rig, bucket: Bucket, settings: TopicSettings) -> Self {
+        Self::on_tier(rig, Tier::new(bucket, 1 << 20), settings).await
+    }
+
+    async fn on_tier(rig: Rig, tier: Tier, settings: TopicSettings) -> Self {
         let (log, network) = (rig.log(), PeerNetwork::alone().with_disk_gate(DiskGate::new(Some(1), ROOM)));
-        let cold_reads = ColdReads::new(2).with_tier(Some(Tier::new(bucket.clone(), 1 << 20)));
+        let (bucket, cold_reads) = (tier.bucket().clone(), ColdReads::new(2).with_tier(Some(tier)));
         let run = Running::open_with(rig, log, network, cold_reads).await;
         run.partition.wait_until_serving().await.unwrap();
         Self { run, bucket, settings, metadata: 1, progress: Progress::default() }
     }
 
     async fn restart(self) -> Self {
+        let tier = Tier::new(self.bucket.clone(), 1 << 20);
+        self.restart_on(tier).await
+    }
+
+    async fn restart_on(self, tier: Tier) -> Self {
         let Running { rig, partition, handle, .. } = self.run;
         drop(handle);
         partition.shutdown().await;
-        Self::on(Rig { clock: rig.clock.clone(), ..rig.restart() }, self.bucket, self.settings).await
+        Self::on_tier(Rig { clock: rig.clock.clone(), ..rig.restart() }, tier, self.settings).await
     }
 
     fn set(&mut self, settings: &str) {
@@ -268,4 +277,31 @@ async fn a_stalled_bucket_is_awaited_once_and_not_by_each_limited_read_or_lookup
     assert_eq!(began.elapsed().as_secs(), 3);
     while !handle.download(offset(0)).await {}
     assert_eq!(by_time().await.unwrap().offset, offset(0));
+}
+
+#[tokio::test]
+async fn records_that_went_to_a_lost_bucket_stay_on_disk_until_they_are_uploaded_again() {
+    let mut tiered = Tiered::new("local.retention.bytes=-2").await;
+    tiered.fill(2, HOUR).await;
+    let mut tiered = tiered.restart_on(Tier::new(Bucket::in_memory(), 1 << 20).with_replacement(true)).await;
+    tiered.set("local.retention.bytes=0");
+    tiered.fill(1, HOUR).await;
+    assert_eq!(tiered.marks(), [0, 0, 3]);
+    for is_on in [false, true] {
+        tiered.set(&format!("remote.storage.enable={is_on} remote.log.delete.on.disable=true"));
+        tiered.settle().await;
+    }
+    assert_eq!((tiered.marks(), tiered.offsets(View::Records).await), ([0, 3, 3], vec![0, 1, 2]));
+}
+
+#[tokio::test]
+async fn missing_objects_are_found_also_in_pages() {
+    let mut tiered = Tiered::new("").await;
+    tiered.fill(70, HOUR).await;
+    let (objects, reader) = (tiered.objects().await, &tiered.run.handle.reader);
+    for number in [0, 3, 4, 40] {
+        tiered.bucket.delete(&objects[number]).await.unwrap();
+    }
+    let lost = reader.folder().unwrap().lost(&reader.catalog(), offset(1)).await.unwrap();
+    assert_eq!(Vec::from_iter(lost.iter().map(|it| (it.start.get(), it.end.get()))), [(3, 5), (40, 41)]);
 }
