@@ -9,7 +9,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use highwater_client::{
-    AccessRule, Client, ErrorCode, NewTopic, Offset, Operation, Producer, Reader, Record, RequestError, ResourceKind,
+    AccessRule, Admin, Client, ErrorCode, NewTopic, Offset, Operation, Producer, Reader, Record, RequestError,
+    ResourceKind,
 };
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::certificates::Certificates;
@@ -228,20 +229,26 @@ async fn kafkas_clients_log_in_over_tls_by_each_mechanism() {
     });
 }
 
+async fn renew(admin: &Admin, cluster: &Cluster, number: u32) {
+    let token = admin.create_token(&format!("token-{number}"), "admin", None).await.expect("it may");
+    std::fs::write(cluster.data(1).with_extension("token"), token).expect("a file can be written");
+}
+
+/// Starts a cluster with the topic `orders`. Returns its administrator, and a client with the file that [`renew`] writes.
+async fn with_token_file(cluster: &mut Cluster) -> (Admin, Client) {
+    cluster.start().await;
+    client(cluster, None).await.admin().create_user("admin", PASSWORD).await.expect("the first user");
+    let admin = client(cluster, Some(("admin", PASSWORD))).await.admin();
+    admin.create_topic(NewTopic::new("orders")).await.expect("it may");
+    renew(&admin, cluster, 0).await;
+    let user = Client::builder().server(cluster.address(1)).token_file(cluster.data(1).with_extension("token"));
+    (admin, user.connect().await.expect("it serves"))
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_continue_with_the_next_token_of_a_file() {
     let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
-    cluster.start().await;
-    client(&cluster, None).await.admin().create_user("admin", PASSWORD).await.expect("the first user");
-    let admin = client(&cluster, Some(("admin", PASSWORD))).await.admin();
-    admin.create_topic(NewTopic::new("orders")).await.expect("it may");
-    let file = cluster.data(1).with_extension("token");
-    let renew = async |number: u32| {
-        let token = admin.create_token(&format!("token-{number}"), "admin", None).await.expect("it may");
-        std::fs::write(&file, token).expect("a file can be written");
-    };
-    renew(0).await;
-    let user = Client::builder().server(cluster.address(1)).token_file(&file).connect().await.expect("it serves");
+    let (admin, user) = with_token_file(&mut cluster).await;
     let producer = user.producer().build();
     let mut reader = user.reader().topic("orders").build().await.expect("it may read");
     let mut consumer = user.consumer("invoice").topics(["orders"]).build().await.expect("it may join");
@@ -257,7 +264,7 @@ async fn streams_continue_with_the_next_token_of_a_file() {
             assert_eq!(reader.next_record().await.expect("it goes on").expect("a record").value, value);
             while consumer.next_record().await.expect("it goes on").expect("a record").value != value {}
             while messages.recv().await.expect("it goes on") != value {}
-            renew(round + 1).await;
+            renew(&admin, &cluster, round + 1).await;
             admin.delete_token(&format!("token-{round}")).await.expect("it exists");
         }
     };
@@ -267,4 +274,32 @@ async fn streams_continue_with_the_next_token_of_a_file() {
     }
     admin.delete_token("token-3").await.expect("it exists");
     ends(&mut reader, "without a valid token").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_job_outlasts_the_token_of_its_worker() {
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
+    let (admin, user) = with_token_file(&mut cluster).await;
+    user.producer().build().send_and_wait("orders", Record::new("job")).await.expect("it is stored");
+    let (handled, mut messages) = tokio::sync::mpsc::channel(8);
+    let worker = user.worker("orders", "mail").concurrency(2).run(move |message| {
+        let (handled, (finish, finished)) = (handled.clone(), tokio::sync::oneshot::channel::<()>());
+        async move {
+            let _test_over = handled.send((message, finish)).await;
+            finished.await
+        }
+    });
+    let test = async {
+        let _running = messages.recv().await.expect("it gets the job");
+        renew(&admin, &cluster, 1).await;
+        admin.delete_token("token-0").await.expect("it exists");
+        user.producer().build().send_and_wait("orders", Record::new("next")).await.expect("it is stored");
+        assert_eq!(messages.recv().await.expect("it goes on").0.value(), b"next");
+        let queue = admin.describe_queue("orders", "mail").await.expect("it exists");
+        assert_eq!(queue.partitions.iter().map(|it| it.leased).sum::<u64>(), 2, "the first lease has lasted");
+    };
+    tokio::select! {
+        ended = worker => panic!("the worker has ended: {ended:?}"),
+        () = test => {}
+    }
 }

@@ -91,6 +91,8 @@ pub enum TokenError {
     /// It is not a token, or is expired, or is for somebody else, or has another signature.
     #[error("the token is invalid: {0}")]
     Invalid(#[from] jsonwebtoken::errors::Error),
+    #[error("the token's claim 'iss' is not exactly '{issuer}'; see auth.oidc_issuer")]
+    OtherIssuer { issuer: String },
     /// It is for another service.
     #[error(
         "the token's claim '{claim}' does not contain '{audience}'; see auth.oidc_audience and auth.oidc_audience_claim"
@@ -145,7 +147,12 @@ impl Provider {
         // The library accepts only keys that fit all algorithms of the validation.
         let validation = Validation { algorithms: vec![header.alg], ..validation.clone() };
         let key = keys.find(&header.kid.unwrap_or_default()).await?;
-        let claims = decode::<Map<String, Value>>(token, &key, &validation)?.claims;
+        let claims = match decode::<Map<String, Value>>(token, &key, &validation) {
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidIssuer) => {
+                return Err(TokenError::OtherIssuer { issuer: options.issuer.clone() });
+            }
+            decoded => decoded?.claims,
+        };
         let expires_at_seconds = check_dates(&claims, times).map_err(jsonwebtoken::errors::Error::from)?;
         let audiences = claims
             .get(&options.audience_claim)
@@ -170,9 +177,11 @@ fn check_dates(claims: &Map<String, Value>, times: &[Timestamp]) -> Result<u64, 
     };
     let (start, end) = (seconds("nbf")?, seconds("exp")?);
     let times = times.iter().map(|time| time.ms_since(Timestamp::default()) / 1_000);
+    // A token that only the leeway admits would otherwise give a login that has ended already.
+    let login_end = if times.clone().all(|time| time >= end) { end.saturating_add(LEEWAY_SECONDS + 1) } else { end };
     let mut unexpired = times.filter(|time| *time <= end.saturating_add(LEEWAY_SECONDS)).peekable();
     unexpired.peek().ok_or(ErrorKind::ExpiredSignature)?;
-    unexpired.any(|time| start <= time + LEEWAY_SECONDS).then_some(end).ok_or(ErrorKind::ImmatureSignature)
+    unexpired.any(|time| start <= time + LEEWAY_SECONDS).then_some(login_end).ok_or(ErrorKind::ImmatureSignature)
 }
 
 #[cfg(test)]

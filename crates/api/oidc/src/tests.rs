@@ -163,6 +163,9 @@ async fn a_provider_with_a_private_ca_is_reached_through_a_proxy() {
 async fn a_token_has_to_be_valid_at_one_of_the_times() {
     let issuer = Issuer::start();
     let (provider, token) = (provider(&issuer), issuer.token(&json!({"nbf": 1_000, "exp": 2_000.5})));
+    for (now, end) in [(1_999, 2_000), (2_005, 2_031)] {
+        assert_eq!(provider.check(&token, &[Timestamp::from_ms(now * 1_000)]).await.unwrap().expires_at_seconds, end);
+    }
     for (seconds, is_valid) in [([970, 9_000], true), ([0, 2_030], true), ([969, 2_031], false)] {
         let times = seconds.map(|seconds| Timestamp::from_ms(seconds * 1_000));
         assert_eq!(provider.check(&token, &times).await.is_ok(), is_valid, "{seconds:?}");

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::args::OnCluster;
+use crate::console::remark;
 use crate::error::CliError;
 use crate::output::{OutputArgs, Page, Report, Table};
 
@@ -129,9 +130,13 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<UserVerb>) -> Res
     match verb {
         UserVerb::Create { password: args, admin: is_admin } => {
             let (password, set) = args.password()?;
+            let is_first = !is_admin && admin.list_users().await.is_ok_and(|all| all.iter().all(|it| !it.is_admin));
             match is_admin {
                 true => admin.create_admin(&args.name, &password).await?,
                 false => admin.create_user(&args.name, &password).await?,
+            }
+            if is_first {
+                remark(format_args!("{} is an administrator, because the cluster had none", args.name));
             }
             args.output.print(&set)
         }

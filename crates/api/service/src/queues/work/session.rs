@@ -185,6 +185,8 @@ impl Drop for WorkStream {
         let (mut unsettled, worker) = (std::mem::take(&mut self.unsettled), Arc::clone(&self.worker));
         // When this node stops, the worker is still at work, and another one must not start on the same messages.
         unsettled.is_kept |= worker.service.shutdown.is_requested();
+        // The same goes for the end of its token, after which it connects with the next one.
+        unsettled.is_kept |= worker.service.lifetime(worker.service.login()).is_some_and(|left| left.is_zero());
         // The node that serves the client decides what its cancellation means.
         unsettled.is_cancelled &= self.awaits_news.is_none();
         if !unsettled.is_empty() {
