@@ -102,6 +102,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if old_level < FeatureLevel::EIGHTEEN.get() {
         refuses_streams_and_channels(scene.cluster.redis_address(1)).await;
     }
+    if old_level < FeatureLevel::NINETEEN.get() {
+        tokio::task::block_in_place(|| refuses_a_standby(&new, scene.cluster.kafka_address(1)));
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -145,6 +148,15 @@ fn refuses_what_only_new_nodes_keep(new: &Path, server: &str) {
         let refused = highwater(&new.to_string_lossy(), server, &line.split(' ').collect::<Vec<_>>(), b"");
         assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{line}: {refused:?}");
     }
+}
+
+/// Checks that no standby is made which would lack the queues of the old node.
+fn refuses_a_standby(new: &Path, source: &str) {
+    let (binary, folder) = (new.to_string_lossy(), tempfile::tempdir().expect("a temporary folder"));
+    let standby = Node::start(&binary, folder.path());
+    let refused = highwater(&binary, standby.address(), &["mirror", "create", "m", "--standby", "--from", source], b"");
+    assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{refused:?}");
+    standby.stop();
 }
 
 async fn refuses_streams_and_channels(address: &str) {

@@ -35,7 +35,9 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<ConnectionVerb>) 
         ConnectionVerb::List { output } => {
             let listed = admin.list_clients().await?;
             for node in listed.silent_nodes {
-                remark(format_args!("node {node} did not answer or is not upgraded, so its connections are missing"));
+                remark(format_args!(
+                    "the connections of node {node} are missing: it is silent, or an upgrade is unfinished"
+                ));
             }
             output.print(&listed.connections.into_iter().map(ClientRow::new).collect::<Vec<_>>())
         }

@@ -110,6 +110,11 @@ impl ConnectionError {
     }
 }
 
+/// Returns whether a refusal names a missing method and no reason, as the port for peers would give.
+fn is_bare_method(message: &str) -> bool {
+    message.strip_prefix("no method /highwater.v1.").is_some_and(|method| !method.contains(';'))
+}
+
 /// One failure of one call or stream, classified for the retry logic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
@@ -130,12 +135,8 @@ impl Failure {
         if let Some(error) = ServerError::from_status(status) {
             return Self::Server(error);
         }
-        let is_too_old = status.code() == tonic::Code::Unimplemented && status.message().contains("OperatorService");
-        let advice = if is_too_old {
-            "; the node is too old for this, so upgrade it, or name a topic and its group"
-        } else {
-            ""
-        };
+        let is_too_old = status.code() == tonic::Code::Unimplemented && is_bare_method(status.message());
+        let advice = if is_too_old { "; the node is too old for this, so upgrade it" } else { "" };
         let error = ConnectionError::new(server, &(describe(status) + advice));
         if highwater_proto::untyped::is_unsent(status) {
             return Self::Unsent(error);

@@ -8402,6 +8402,9 @@ pub struct MoveDeadRequest {
     /// The `next` of the previous response, to continue without taking a message twice that has died again.
     #[prost(message, optional, tag = "7")]
     pub from: ::core::option::Option<DeadCursor>,
+    /// For DropDead: also drop the messages that have moved from this queue to its dead-letter queues.
+    #[prost(bool, tag = "8")]
+    pub with_dead_letter_queues: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MoveDeadResponse {

@@ -845,7 +845,7 @@ class DeadMessage(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., topic: _Optional[str] = ...) -> None: ...
 
 class MoveDeadRequest(_message.Message):
-    __slots__ = ("topic", "group", "filter", "messages_max", "validate_only", "rate")
+    __slots__ = ("topic", "group", "filter", "messages_max", "validate_only", "rate", "with_dead_letter_queues")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
@@ -853,13 +853,15 @@ class MoveDeadRequest(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     RATE_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
+    WITH_DEAD_LETTER_QUEUES_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     filter: DeadFilter
     messages_max: int
     validate_only: bool
     rate: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., validate_only: bool = ..., rate: _Optional[int] = ..., **kwargs) -> None: ...
+    with_dead_letter_queues: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., validate_only: bool = ..., rate: _Optional[int] = ..., with_dead_letter_queues: bool = ..., **kwargs) -> None: ...
 
 class MoveDeadResponse(_message.Message):
     __slots__ = ("messages", "has_more", "next", "left", "left_because")

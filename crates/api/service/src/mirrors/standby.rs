@@ -83,6 +83,8 @@ impl Service {
 
     pub(crate) async fn answer_standby(&self, request: &[u8]) -> Result<Bytes> {
         let request: Request = wire::decode(FORMAT, request).map_err(|error| ApiError::invalid(error.to_string()))?;
+        // An older node would not tell the state of the queues that it leads.
+        self.require(FeatureLevel::NINETEEN, "the source of a standby")?;
         let (image, router) = (self.router.image(), self.router.clone());
         if image.feature_level() > request.level {
             let (ours, theirs) = (image.feature_level(), request.level);

@@ -53,7 +53,11 @@ impl Service {
     /// Continues or begins a pass, until it ends, the requested number is reached, or the call has taken long enough.
     async fn move_dead(&self, what: Move, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
         let v1::MoveDeadRequest { topic, group, filter, from, validate_only, .. } = &request;
-        let places = self.dead_places(topic, group, filter.as_ref(), from.as_ref())?;
+        let mut places = self.dead_places(topic, group, filter.as_ref(), from.as_ref())?;
+        if what == Move::Drop && !request.with_dead_letter_queues {
+            // The client of 0.3.0 does not list those messages, so its user has not seen them.
+            places.retain(|place| place.at.topic.is_empty());
+        }
         if what == Move::Redrive && from.is_none() {
             Box::pin(self.check_one_source(&request, &places)).await?;
         }

@@ -57,7 +57,7 @@ pub(super) async fn run(admin: &Admin, queue: &QueueName, output: OutputArgs) ->
     let setup = admin.describe_queue_setup(topic, group).await;
     let setup = setup.inspect_err(|error| remark(format_args!("consumers and bindings are missing: {error}"))).ok();
     for node in setup.iter().flat_map(|setup| &setup.silent_nodes) {
-        remark(format_args!("node {node} did not answer or is not upgraded, so its consumers may be missing"));
+        remark(format_args!("consumers at node {node} may be missing: it is silent, or an upgrade is unfinished"));
     }
     let (stats, setup) = (Stats::new(found), setup.map(SetupRow::new));
     let needs_none = setup.as_ref().is_some_and(|it| matches!(it.state.as_deref(), Some("dead-letters" | "retry")));

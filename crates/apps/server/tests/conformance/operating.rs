@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 
 use highwater_amqp_wire::Method;
+use highwater_proto::v1::MoveDeadRequest;
+use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_routing::table::{Table, Value as Field};
 use highwater_tests::wait::until;
 use serde_json::{Value, json};
@@ -11,7 +13,7 @@ use serde_json::{Value, json};
 use super::amqp_queues::{bind_to_fanout, declare_with, delaying};
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::conditions::fill_bucket;
-use super::drivers::{Driver, Outcome, QUEUE, Scene, amqp, sqs};
+use super::drivers::{Driver, Outcome, QUEUE, Scene, amqp, grpc, sqs};
 use super::machine::Power;
 use super::promises::LEASE_SECONDS;
 use super::random::cause_faults;
@@ -194,6 +196,21 @@ fn a_redrive_returns_what_lies_behind_a_dead_letter_exchange() {
             publish_and_reject(cluster, name).await;
         }
         redrive_both(cluster, amqp::new(cluster.clone(), 2, "")).await;
+    });
+}
+
+#[test]
+fn a_drop_reaches_into_a_dead_letter_queue_only_if_its_client_asks_for_that() {
+    simulate(3, async |cluster| {
+        declare_with(cluster, DEAD, Table::default()).await;
+        declare_with(cluster, QUEUE, dead_lettering("", &[])).await;
+        publish_and_reject(cluster, QUEUE).await;
+        until("it has moved", async || state(cluster, DEAD).await["dead"] == 1).await;
+        pass_seconds(2).await;
+        let request = MoveDeadRequest { topic: QUEUE.into(), group: "amqp".into(), ..Default::default() };
+        let dropped = QueueServiceClient::new(grpc::channel(cluster, 0)).drop_dead(request).await;
+        assert_eq!(dropped.unwrap().into_inner().messages, 0);
+        assert_eq!(dead_call(cluster, QUEUE, "drop").await.1["messages"], 1);
     });
 }
 

@@ -210,6 +210,7 @@ async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection:
     }
     let end = offset.map(|offset| offset.saturating_add(1));
     let request = v1::MoveDeadRequest {
+        with_dead_letter_queues: true,
         topic: queue.topic,
         group: queue.group,
         filter: Some(v1::DeadFilter {

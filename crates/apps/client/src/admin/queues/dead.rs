@@ -303,5 +303,14 @@ pub(super) fn move_dead(
 ) -> Result<v1::MoveDeadRequest, RequestError> {
     let (topic, group) = queue_name(topic, group)?;
     let (filter, messages_max) = (Some(filter.0.clone()), messages_max.unwrap_or_default());
-    Ok(v1::MoveDeadRequest { topic, group, filter, messages_max, validate_only, rate: 0, from: None })
+    Ok(v1::MoveDeadRequest {
+        topic,
+        group,
+        filter,
+        messages_max,
+        validate_only,
+        rate: 0,
+        from: None,
+        with_dead_letter_queues: true,
+    })
 }

@@ -52,10 +52,13 @@ impl tonic::codegen::Service<Uri> for Connected {
     }
 }
 
+pub(in crate::conformance) fn channel(cluster: &Cluster, node: usize) -> Channel {
+    Endpoint::from_static("http://localhost").connect_with_connector_lazy(Connected(cluster.connect(node, "grpc")))
+}
+
 impl Worker {
     fn channel(&self) -> Channel {
-        Endpoint::from_static("http://localhost")
-            .connect_with_connector_lazy(Connected(self.cluster.connect(self.node, "grpc")))
+        channel(&self.cluster, self.node)
     }
 
     fn request<T>(&self, message: T) -> tonic::Request<T> {

@@ -66,8 +66,14 @@ impl MoveDeadLetters {
         let since_preview = |at_ms: i64| u64::try_from(client.clock().now().as_ms().saturating_sub(at_ms)).ok();
         for (topic, filter) in self.filters() {
             let filter = Some(v1::DeadFilter { dead_for_ms_min: self.confirmed.and_then(since_preview), ..filter });
-            let request =
-                v1::MoveDeadRequest { topic, group: self.group.clone(), filter, validate_only, ..Default::default() };
+            let request = v1::MoveDeadRequest {
+                topic,
+                group: self.group.clone(),
+                filter,
+                validate_only,
+                with_dead_letter_queues: true,
+                ..Default::default()
+            };
             let moved = call(client, request).await?;
             (all.messages, all.left, all.has_more) =
                 (all.messages + moved.messages, all.left + moved.left, all.has_more || moved.has_more);
