@@ -51,7 +51,8 @@ def test_a_read_with_claims_passes_over_deleted_entries_and_returns_all_that_it_
     here.set_response_callback("XREADGROUP", lambda answer, **_: str(answer))
     read = here.execute_command(*f"XREADGROUP GROUP g second COUNT 2 MAXSIZE 1 CLAIM 0 STREAMS {key} >".split())
     assert [it for it in ids if it in read] == ids[1:3]
-    assert [it["consumer"] for it in here.xpending_range(key, "g", "-", "+", 9)] == "first second second first".split()
+    pending = here.xpending_range(key, "g", "-", "+", 9)
+    assert [it["consumer"] for it in pending] == ["first", "second", "second", "first"]
 
 
 def test_a_repeated_entry_is_known_by_its_fields_in_any_order(here, key):
