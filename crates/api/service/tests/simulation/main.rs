@@ -17,6 +17,7 @@ mod carried;
 mod directed;
 mod faults;
 mod front;
+mod half_created;
 mod history;
 mod host;
 mod links;
@@ -224,6 +225,11 @@ fn full_disks_end_no_node() {
 fn a_disk_that_fills_again_and_again_ends_no_node() {
     run_seeds(ONE, tiered::full_disk::disks_stay_full, 3);
     run_seeds(THREE, tiered::full_disk::disks_stay_full, 1);
+}
+
+#[test]
+fn a_node_starts_on_a_full_disk_with_a_topic_that_is_half_created() {
+    run_seeds(ONE, half_created::on_a_full_disk, 10);
 }
 
 /// A node that shuts down in order must not report commits in progress as having had no effect.

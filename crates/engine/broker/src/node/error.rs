@@ -95,6 +95,18 @@ pub enum StartError {
     Register(ControllerError),
 }
 
+impl StartError {
+    /// Returns whether another attempt can succeed once the disk has free space.
+    pub(super) fn is_disk_full(&self) -> bool {
+        match self {
+            Self::File(error) => error.is_disk_full(),
+            Self::Log { cause, .. } => matches!(&**cause, OpenLogError::File(error) if error.is_disk_full()),
+            Self::Group { cause, .. } => cause.is_disk_full(),
+            _ => false,
+        }
+    }
+}
+
 /// The owner of a log or a Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupName {

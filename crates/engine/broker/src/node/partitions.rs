@@ -159,7 +159,8 @@ impl Partitions {
         self.is_current.send_replace(true);
     }
 
-    /// Opens the partitions of the image at the start of the node. A damaged or missing log stops the start.
+    /// Opens the partitions of the image at the start of the node. A damaged or missing log stops the start. A full disk
+    /// does not, because only a running node can delete topics: [`Self::follow`] opens the partitions that did not fit.
     pub(super) async fn start(&self) -> Result<(), StartError> {
         let image = Arc::clone(&self.spec.images.borrow());
         self.is_starting_alone.send_replace(*self.is_current.borrow());
@@ -169,7 +170,7 @@ impl Partitions {
             failed = self.reconcile(&image).await;
         }
         self.is_starting_alone.send_replace(false);
-        failed.map_or(Ok(()), Err)
+        failed.filter(|error| !error.is_disk_full()).map_or(Ok(()), Err)
     }
 
     /// Follows the image until `stop`.

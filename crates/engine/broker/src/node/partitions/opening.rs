@@ -38,14 +38,17 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const STARTING_MAX: usize = 4 * CONCURRENT_MAX;
 
 impl Partitions {
-    /// Opens partitions, several of them concurrently. Returns the first error, after all were tried.
+    /// Opens partitions, several of them concurrently. Returns the first error after all were tried, but that of a
+    /// full disk only if there is no other.
     pub(super) async fn open_all(&self, desired: BTreeMap<TopicPartition, DesiredPartition>) -> Option<StartError> {
         let (total, mut opening) = (desired.len(), self.open_each(desired));
         let (mut first_failure, mut done, mut logged_at) = (None, 0, self.spec.clock.instant());
         while let Some(opened) = opening.next().await {
             done += 1;
-            if let Err(error) = opened {
-                first_failure.get_or_insert(error);
+            if let Err(error) = opened
+                && first_failure.as_ref().is_none_or(|first| StartError::is_disk_full(first) && !error.is_disk_full())
+            {
+                first_failure = Some(error);
             }
             if self.spec.clock.instant().duration_since(logged_at) >= PROGRESS_INTERVAL {
                 logged_at = self.spec.clock.instant();

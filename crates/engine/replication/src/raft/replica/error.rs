@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use highwater_storage::LogError;
+use highwater_storage::{LogError, ReserveError};
 use highwater_types::EntryId;
 
 use super::Replica;
@@ -42,6 +42,13 @@ pub enum ReplicaError {
         group: String,
         reason: String,
     },
+    /// The log cannot take the first entries.
+    #[error("group {group} cannot be initialized: {reason}")]
+    Reserve {
+        /// The name of the Raft group.
+        group: String,
+        reason: ReserveError,
+    },
     /// The log was not purged up to the boundary in time.
     #[error("group {group}: the log was not trimmed to entry {boundary} within {} s", TRIM_TIMEOUT.as_secs())]
     NotTrimmed {
@@ -49,6 +56,19 @@ pub enum ReplicaError {
         group: String,
         boundary: EntryId,
     },
+}
+
+impl ReplicaError {
+    /// Returns whether the operation can succeed once the disk has free space.
+    pub fn is_disk_full(&self) -> bool {
+        match self {
+            Self::Reserve { reason: ReserveError::NoSpace(_), .. } | Self::Log { reason: LogError::NoSpace(_), .. } => {
+                true
+            }
+            Self::Checkpoint { reason, .. } => reason.is_disk_full(),
+            _ => false,
+        }
+    }
 }
 
 impl Replica {

@@ -145,7 +145,7 @@ impl Replica {
                 return Err(self.initialize_error(&reason));
             }
             self.0.network.voting().until_allowed().await;
-            self.make_room_for_own().map_err(|no_space| self.initialize_error(&no_space))?;
+            self.make_room_for_own().map_err(|reason| ReplicaError::Reserve { group: self.0.group.clone(), reason })?;
             let voters: BTreeSet<u64> = voters.iter().copied().map(raft_node).collect();
             // openraft campaigns by itself now. An explicit election would begin a second term in the middle of the
             // first one.
