@@ -15,6 +15,7 @@ use highwater_broker::transactions::Transactions;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::run_turn;
 use highwater_service::{Client, Guest};
+use highwater_storage::ClockJump;
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
@@ -317,6 +318,18 @@ impl Host {
         }
         files.sort();
         files
+    }
+
+    pub fn ignores_a_jump(&self) -> bool {
+        self.is_up() && ClockJump::read(&self.disk, DATA.as_ref()).is_some()
+    }
+
+    /// Kills the node, and deletes its file `clock`.
+    pub fn forget_the_jump(&mut self) {
+        self.crash(CrashMode::KeepAll);
+        self.disk = self.disk.reboot();
+        ClockJump::write(None, &self.disk, DATA.as_ref()).unwrap();
+        self.disk.settle();
     }
 
     /// Empties the data directory of a machine that is down.

@@ -42,11 +42,12 @@ pub fn restore_is_interrupted(world: &mut World) {
         let was_cut = run.restore().is_err();
         let first = &mut run.world.hosts[0];
         first.disk = first.disk.reboot();
+        // The start reboots once more, which would undo what a killed process has not synced.
+        first.disk.settle();
         let has = |name: &str| first.disk.open(format!("{DATA}/{name}").as_ref()).is_ok();
         // The last calls come after the restore has taken effect.
         let is_complete = has("identity") && !has("restoring");
         if has("restoring") {
-            first.disk.settle();
             first.is_wiped = true;
             run.world.start(1);
             run.world.until("the node refuses an unfinished restore", |world| !world.hosts[0].is_up());

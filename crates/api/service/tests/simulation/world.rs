@@ -185,6 +185,7 @@ impl World {
         self.heal();
         // The clients continue for a while, then finish what they have begun.
         self.steps(2_000);
+        self.accept_corrected_clocks();
         self.clients.is_ending.set(true);
         if !self.until("every producer gets its answers", |world| world.clients.busy.get() == 0) {
             return;
@@ -194,6 +195,18 @@ impl World {
             world.clients.in_groups.get() == 0
         }) {
             self.finish();
+        }
+    }
+
+    /// Nodes that have started with a slow clock take its correction for a jump, and messages with a date would wait for
+    /// an hour. So this does what the manual tells an operator. A minority has to follow the other nodes by itself.
+    fn accept_corrected_clocks(&mut self) {
+        let ignoring = Vec::from_iter(self.hosts.iter().filter(|host| host.ignores_a_jump()).map(|host| host.machine));
+        if 2 * ignoring.len() > self.hosts.len() {
+            for machine in ignoring {
+                host::find(&mut self.hosts, machine).forget_the_jump();
+                self.start(machine);
+            }
         }
     }
 
