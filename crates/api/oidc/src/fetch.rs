@@ -3,61 +3,43 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use highwater_net::{HttpClient, HttpOptions, system_authorities};
 use highwater_types::text_file;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Response, Uri};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::rt::TokioExecutor;
 use percent_encoding::percent_decode_str;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
 
 use crate::{ProviderError, ProviderOptions};
 
 /// The largest answer of the provider.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 const REDIRECTS_MAX: usize = 5;
-const CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Fetches documents.
 #[derive(Debug)]
 pub(crate) struct Fetcher {
-    direct: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
-    /// For addresses with HTTPS. The others are on this machine.
-    by_proxy: Option<Client<HttpsConnector<Tunnel<HttpConnector>>, Empty<Bytes>>>,
+    client: HttpClient,
     token_file: Option<PathBuf>,
-}
-
-/// The addresses of a host share the timeout, so a silent one leaves time for the others.
-fn tcp() -> HttpConnector {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    tcp
 }
 
 impl Fetcher {
     pub(crate) fn new(options: &ProviderOptions) -> Result<Self, ProviderError> {
-        let tls = config(options.authority.as_deref())?;
-        let https = || HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http().enable_http1();
-        let client = Client::builder(TokioExecutor::new());
-        Ok(Self {
-            direct: client.build(https().wrap_connector(tcp())),
-            by_proxy: options.proxy.as_ref().map(|proxy| client.build(https().wrap_connector(proxy.tunnel()))),
-            token_file: options.token_file.clone(),
-        })
+        let file = options.authority.as_deref();
+        let shown = || file.map_or_else(|| "the system".to_owned(), |path| path.display().to_string());
+        let failed = |reason: String| ProviderError::Authority { path: shown(), reason };
+        let authorities = file.map_or_else(|| Ok(system_authorities()), read_authorities).map_err(failed)?;
+        let proxy = options.proxy.clone().map(|proxy| (proxy.address, proxy.login));
+        let client = HttpClient::new(authorities, HttpOptions { proxy, ..HttpOptions::default() });
+        Ok(Self { client: client.map_err(|error| failed(error.to_string()))?, token_file: options.token_file.clone() })
     }
 
     /// Returns the document at an address, or the reason why there is none.
@@ -97,13 +79,9 @@ impl Fetcher {
 
     async fn request(&self, uri: &Uri, token: Option<HeaderValue>) -> Result<Response<Incoming>, String> {
         let request = Request::get(uri).header(USER_AGENT, concat!("Highwater/", env!("CARGO_PKG_VERSION")));
-        let mut request = request.body(Empty::new()).map_err(|error| error.to_string())?;
+        let mut request = request.body(Empty::<Bytes>::new()).map_err(|error| error.to_string())?;
         request.headers_mut().extend(token.map(|token| (AUTHORIZATION, token)));
-        let answer = match self.by_proxy.as_ref().filter(|_| uri.scheme_str() == Some("https")) {
-            Some(by_proxy) => by_proxy.request(request).await,
-            None => self.direct.request(request).await,
-        };
-        answer.map_err(|error| whole(&error))
+        self.client.request(request).await.map_err(|error| whole(&error))
     }
 }
 
@@ -124,10 +102,6 @@ impl Proxy {
         let mut login = HeaderValue::try_from(format!("Basic {login}")).ok()?;
         login.set_sensitive(true);
         Some(Self { address: format!("http://{host}").parse().ok()?, login: Some(login) })
-    }
-
-    fn tunnel(&self) -> Tunnel<HttpConnector> {
-        self.login.clone().into_iter().fold(Tunnel::new(self.address.clone(), tcp()), Tunnel::with_auth)
     }
 }
 
@@ -172,32 +146,12 @@ fn whole(error: &dyn std::error::Error) -> String {
     text
 }
 
-fn config(authority: Option<&Path>) -> Result<ClientConfig, ProviderError> {
-    let shown = || authority.map_or_else(|| "the system".to_owned(), |path| path.display().to_string());
-    let failed = |reason: String| ProviderError::Authority { path: shown(), reason };
-    let provider = Arc::new(provider());
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
-    let builder = builder.with_safe_default_protocol_versions().map_err(|error| failed(error.to_string()))?;
-    let roots = match authority {
-        Some(path) => {
-            let text = std::fs::read(path).map(text_file::decode_pem).map_err(|error| failed(error.to_string()))?;
-            let certificates = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-            certificates.map_err(|error| failed(error.to_string()))?
-        }
-        // A machine without authorities still reaches a provider without encryption.
-        None => rustls_native_certs::load_native_certs().certs,
-    };
+fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
+    let text = std::fs::read(path).map(text_file::decode_pem).map_err(|error| error.to_string())?;
+    let certificates = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
     let mut store = RootCertStore::empty();
-    let (added, _unusable) = store.add_parsable_certificates(roots);
-    if authority.is_some() && added == 0 {
-        return Err(failed("it contains no PEM certificate".to_owned()));
-    }
-    Ok(builder.with_root_certificates(store).with_no_client_auth())
-}
-
-#[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-fn provider() -> CryptoProvider {
-    ring::default_provider()
+    store.add_parsable_certificates(certificates.map_err(|error| error.to_string())?);
+    if store.is_empty() { Err("it contains no PEM certificate".to_owned()) } else { Ok(store) }
 }
 
 #[cfg(test)]

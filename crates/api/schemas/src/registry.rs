@@ -11,18 +11,14 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use highwater_net::{HttpClient, HttpOptions, system_authorities};
 use highwater_runtime::blocking;
 use highwater_runtime::clock::Clock;
 use highwater_types::text_file;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Request, StatusCode, Uri};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
@@ -40,14 +36,12 @@ const KEPT_BYTES_MAX: usize = 16 << 20;
 const PAUSE: Duration = Duration::from_secs(10);
 const FAILURES_MAX: usize = 20;
 
-type Connections = Client<HttpsConnector<HttpConnector>, Empty<Bytes>>;
-
 #[derive(Debug)]
 pub(crate) struct Registry {
     url: String,
     login: Option<HeaderValue>,
     /// Made for the first call, because the CA certificates of the system take time and memory.
-    connections: OnceCell<Connections>,
+    connections: OnceCell<HttpClient>,
     known: Mutex<Known>,
     clock: Clock,
 }
@@ -186,7 +180,7 @@ impl Registry {
         };
         let connections = self.connections.get_or_try_init(connections).await.map_err(|error| broken(&*error))?;
         let mut request =
-            Request::get(format!("{}/{path}", self.url)).body(Empty::new()).map_err(|error| broken(&error))?;
+            Request::get(format!("{}/{path}", self.url)).body(Empty::<Bytes>::new()).map_err(|error| broken(&error))?;
         request.headers_mut().extend(self.login.clone().map(|login| (AUTHORIZATION, login)));
         let answer = connections.request(request).await.map_err(|error| broken(&error))?;
         match answer.status() {
@@ -205,18 +199,6 @@ impl Registry {
     }
 }
 
-#[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-async fn connections() -> std::result::Result<Connections, Box<dyn std::error::Error + Send + Sync>> {
-    let (mut roots, provider) = (RootCertStore::empty(), Arc::new(rustls::crypto::ring::default_provider()));
-    roots.add_parsable_certificates(blocking(rustls_native_certs::load_native_certs).await?.certs);
-    let tls = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
-    let connector =
-        HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth()).https_or_http().enable_http1();
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    // The addresses of the host share it, so a silent one leaves time for the others.
-    tcp.set_connect_timeout(Some(TIMEOUT));
-    Ok(Client::builder(TokioExecutor::new()).build(connector.wrap_connector(tcp)))
+async fn connections() -> std::result::Result<HttpClient, Box<dyn std::error::Error + Send + Sync>> {
+    Ok(HttpClient::new(blocking(system_authorities).await?, HttpOptions::default())?)
 }

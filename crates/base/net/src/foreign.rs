@@ -13,8 +13,9 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::certificate::Certificate;
-use crate::connector::{open, server_name};
+use crate::connector::server_name;
 use crate::files::KEY_KINDS;
+use crate::tcp::open;
 use crate::validity::{NodeTime, ServerVerifier};
 use crate::{ConnectError, Stream, configs, refusal};
 

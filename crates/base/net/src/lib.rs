@@ -1,7 +1,8 @@
 //! Connections of a node: the streams that it accepts and opens, encrypted or not.
 //!
 //! Owns: the node's certificate and the authorities that it trusts ([`Tls`]), the decision whether a port takes a
-//! connection ([`Acceptor`]), the text that says why it does not, and the limits on connections ([`Places`]).
+//! connection ([`Acceptor`]), the text that says why it does not, the limits on connections ([`Places`]), and calls to
+//! the HTTP servers of others ([`HttpClient`]).
 //!
 //! Never: decides what somebody may do who was let in.
 //!
@@ -18,12 +19,14 @@ mod configs;
 mod connector;
 mod files;
 mod foreign;
+mod http_client;
 mod log_once;
 mod places;
 mod port;
 mod refusal;
 mod stream;
 mod subject;
+mod tcp;
 mod tls;
 mod turns;
 mod validity;
@@ -39,6 +42,7 @@ pub use certificate::CertificateError;
 pub use connector::{ConnectError, Connector};
 pub use files::{KeyFiles, TlsError, TlsFiles};
 pub use foreign::{ForeignTls, ForeignTrust, connect_foreign, refused_certificate};
+pub use http_client::{AddressFilter, HttpClient, HttpOptions, system_authorities};
 pub use log_once::LogOnce;
 pub use places::{Place, Places, Pool};
 pub use port::{Port, Trust};

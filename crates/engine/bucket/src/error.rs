@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use object_store::RetryError;
+use rustls::InvalidMessage;
 
 use crate::Bucket;
 
@@ -72,6 +73,10 @@ impl Bucket {
             (request.and_then(RetryError::status), request.and_then(RetryError::body).unwrap_or_default());
         let of_system = causes().find_map(|cause| cause.downcast_ref::<io::Error>()).map(io::Error::kind);
         let (what, advice) = match (error.downcast_ref(), status, of_system) {
+            // The server has taken the request for a list as one for an object.
+            (Some(NotFound { path, .. }), ..) if code == "NoSuchKey" && path.ends_with('/') => {
+                ("cannot be listed", "remove the name of the bucket from bucket.endpoint")
+            }
             // A missing bucket and a proxy also answer with 404.
             (Some(NotFound { path, .. }), ..) if status.is_none() || code == "NoSuchKey" => {
                 return BucketError { kind: Kind::Missing, ..self.error(format!("has no object {path}")) };
@@ -85,6 +90,7 @@ impl Bucket {
             _ if self.0.directory.is_some() => {
                 ("cannot be used", "check that the directory is mounted, and that the node may write to it")
             }
+            _ if causes().any(is_without_tls) => ("does not answer with TLS", "begin bucket.endpoint with http://"),
             (.., Some(ErrorKind::InvalidData | ErrorKind::Other)) => {
                 ("cannot be reached", "check bucket.endpoint; for a private CA, name its certificate in AWS_CA_BUNDLE")
             }
@@ -97,6 +103,14 @@ impl Bucket {
         let is_overload = status.is_some_and(|status| matches!(status.as_u16(), 429 | 503));
         let error = self.error(format!("{what} ({}): {advice}", detail.trim_end().replace(char::is_control, " ")));
         BucketError { kind: if is_overload { Kind::Overload } else { Kind::Failure }, ..error }
+    }
+}
+
+fn is_without_tls(error: &(dyn Error + 'static)) -> bool {
+    // An `io::Error` does not name the error that it wraps as its source.
+    match error.downcast_ref().and_then(io::Error::get_ref) {
+        Some(inner) => is_without_tls(inner),
+        None => matches!(error.downcast_ref(), Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType))),
     }
 }
 

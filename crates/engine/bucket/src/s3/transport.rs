@@ -3,20 +3,16 @@
 //! Invariant: of an error's body, only the code is passed on. The rest may repeat the key and the session token.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_net::{HttpOptions, system_authorities};
 use http_body_util::{BodyExt, Limited};
 use hyper::header::{HeaderValue, USER_AGENT};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, connect};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
-    HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
-use rustls::{ClientConfig, RootCertStore};
+use rustls::RootCertStore;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Shorter than the time after which servers close an idle connection.
@@ -26,33 +22,29 @@ const ERROR_BYTES_MAX: usize = 64 << 10;
 const CODE_BYTES_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
-pub(super) struct Transport(Client<HttpsConnector<connect::HttpConnector>, HttpRequestBody>);
+pub(super) struct Transport(highwater_net::HttpClient);
 
 impl Transport {
     /// Trusts the CA certificates in a file, or those of the system.
-    #[allow(deprecated, reason = "ring is the provider that needs no CMake")]
     pub(super) fn new(authority: Option<&str>) -> super::Result<Self> {
-        let of_file = |path| rustls_native_certs::load_certs_from_paths(Some(Path::new(path)), None);
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authority.map_or_else(rustls_native_certs::load_native_certs, of_file).certs);
-        if let Some(path) = authority.filter(|_| roots.is_empty()) {
-            return Err(format!("no PEM certificate can be read from {path}: correct AWS_CA_BUNDLE").into());
-        }
-        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
-        let mut tcp = connect::HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let https = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth()).https_or_http();
-        let mut client = Client::builder(TokioExecutor::new());
-        client
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
-        Ok(Self(client.build(https.enable_http1().wrap_connector(tcp))))
+        let authorities = authority.map_or_else(|| Ok(system_authorities()), read_authorities)?;
+        let options = HttpOptions {
+            connect_timeout: CONNECT_TIMEOUT,
+            idle_timeout: IDLE_TIMEOUT,
+            idle_connections_max: IDLE_CONNECTIONS_MAX,
+            ..HttpOptions::default()
+        };
+        Ok(Self(highwater_net::HttpClient::new(authorities, options)?))
     }
+}
+
+fn read_authorities(path: &str) -> super::Result<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_certs_from_paths(Some(Path::new(path)), None).certs);
+    if roots.is_empty() {
+        return Err(format!("no PEM certificate can be read from {path}: correct AWS_CA_BUNDLE").into());
+    }
+    Ok(roots)
 }
 
 impl HttpConnector for Transport {

@@ -71,6 +71,7 @@ async fn errors_say_what_to_do_and_contain_no_credentials() {
         (301, "PermanentRedirect", "bucket.region"),
         (404, "NoSuchBucket", "does not exist"),
         (404, "", "does not exist"),
+        (404, "NoSuchKey", "remove the name of the bucket"),
         (400, "InvalidRequest", "Object Lock"),
         (403, "SecondLevelDomainForbidden", "bucket.virtual_hosted"),
     ] {
@@ -79,6 +80,19 @@ async fn errors_say_what_to_do_and_contain_no_credentials() {
         assert!(!texts.concat().contains("dummy"), "{texts:?}");
         assert_eq!(bucket.failures(), texts[..1]);
     }
+}
+
+#[tokio::test]
+async fn a_server_without_tls_is_recognized() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let bucket = open(&format!("https://{}", listener.local_addr().unwrap()), &KEY).unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
+            let _until_closed = stream.read_to_end(&mut Vec::new()).await;
+        }
+    });
+    says(bucket.owner().await, "begin bucket.endpoint with http://");
 }
 
 #[tokio::test]

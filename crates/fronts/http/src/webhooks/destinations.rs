@@ -1,15 +1,10 @@
 //! The addresses that webhooks may call: public ones, and the networks that the node's settings name.
-//!
-//! A name is checked where it is resolved for the connection, so it cannot lead elsewhere after the check.
 
-use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
-use std::task::{Context, Poll};
 
 use axum::http::Uri;
-use futures_util::future::BoxFuture;
-use hyper_util::client::legacy::connect::dns::Name;
+use highwater_net::AddressFilter;
 use ipnet::IpNet;
 
 /// The networks that the internet does not route, and those that wrap another address.
@@ -46,7 +41,9 @@ impl Destinations {
         }
         Ok(uri)
     }
+}
 
+impl AddressFilter for Destinations {
     fn check(&self, address: IpAddr) -> Result<(), String> {
         let address = address.to_canonical();
         let is_in = |networks: &[IpNet]| networks.iter().any(|network| network.contains(&address));
@@ -54,28 +51,6 @@ impl Destinations {
             true => Ok(()),
             false => Err(format!("{address} is a private address; allow its network in http.webhook_networks")),
         }
-    }
-}
-
-impl tower_service::Service<Name> for Destinations {
-    type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, name: Name) -> Self::Future {
-        let destinations = self.clone();
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let (allowed, refused): (Vec<_>, Vec<_>) = found.partition(|found| destinations.check(found.ip()).is_ok());
-            if let (None, Some(refused)) = (allowed.first(), refused.first()) {
-                destinations.check(refused.ip()).map_err(io::Error::other)?;
-            }
-            Ok(allowed.into_iter())
-        })
     }
 }
 

@@ -4,19 +4,14 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_net::{HttpClient, HttpOptions, system_authorities};
 use highwater_notation::text::exact_duration;
 use highwater_proto::v1;
 use highwater_runtime as runtime;
 use highwater_runtime::clock::Clock;
 use highwater_service::webhooks::{Webhook, WebhookCaller};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
-use rustls::{ClientConfig, RootCertStore};
+use http_body_util::{BodyExt as _, Limited};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::timeout;
 
@@ -27,7 +22,6 @@ use super::response::Response;
 
 /// The most calls with messages of all webhooks of a node at the same time; each takes an open file.
 const CALLS_MAX: usize = 512;
-/// The addresses of a host share this time, so that a silent one does not use up the default timeout of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the five seconds after which many servers close an idle connection, which would fail an attempt.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -36,14 +30,13 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 
 type Failure = Box<dyn Error + Send + Sync>;
-type Connections = Client<HttpsConnector<HttpConnector<Destinations>>, Full<Bytes>>;
 
 #[derive(Debug)]
 pub(super) struct Sender {
     destinations: Destinations,
     clock: Clock,
     /// Made for the first call, because the authorities of the system take time and memory.
-    connections: OnceCell<Connections>,
+    connections: OnceCell<HttpClient>,
     /// A call with a message takes a turn first. A test call does not, so that it also works on a busy node.
     pub(super) turns: Semaphore,
     pub(super) history: History,
@@ -63,7 +56,7 @@ impl Sender {
             Ok(Response { status, error, retry_after_ms }) => (entry.end(Some(status), error), retry_after_ms),
             Err(error) => {
                 let causes = std::iter::successors(Some(&*error as &dyn Error), |error| (*error).source());
-                let cause = causes.last().map(describe).unwrap_or_default();
+                let cause = causes.last().map(ToString::to_string).unwrap_or_default();
                 (entry.end(None, Some(format!("the call failed: {cause}"))), 0)
             }
         }
@@ -85,13 +78,6 @@ impl Sender {
     }
 }
 
-fn describe(cause: &(dyn Error + 'static)) -> String {
-    match cause.downcast_ref::<std::io::Error>() {
-        Some(error) if error.kind() == std::io::ErrorKind::TimedOut => "the connection timed out".to_owned(),
-        _ => cause.to_string(),
-    }
-}
-
 impl WebhookCaller for Sender {
     fn check_url(&self, url: &str) -> Result<(), String> {
         self.destinations.parse(url).map(drop)
@@ -107,20 +93,12 @@ impl WebhookCaller for Sender {
     }
 }
 
-#[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-async fn connections(destinations: Destinations) -> Result<Connections, Failure> {
-    let mut authorities = RootCertStore::empty();
-    authorities.add_parsable_certificates(runtime::blocking(rustls_native_certs::load_native_certs).await?.certs);
-    let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(authorities).with_no_client_auth();
-    let mut plain = HttpConnector::new_with_resolver(destinations);
-    plain.enforce_http(false);
-    plain.set_nodelay(true);
-    plain.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    let connector =
-        HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(plain);
-    Ok(Client::builder(TokioExecutor::new())
-        .pool_timer(TokioTimer::new())
-        .pool_idle_timeout(IDLE_TIMEOUT)
-        .build(connector))
+async fn connections(destinations: Destinations) -> Result<HttpClient, Failure> {
+    let options = HttpOptions {
+        connect_timeout: CONNECT_TIMEOUT,
+        idle_timeout: IDLE_TIMEOUT,
+        filter: Some(Arc::new(destinations)),
+        ..HttpOptions::default()
+    };
+    Ok(HttpClient::new(runtime::blocking(system_authorities).await?, options)?)
 }
