@@ -55,7 +55,6 @@ pub(crate) fn node_options(
             tiers_new_topics: config.topic.default_remote_storage,
             ..Policy::default()
         },
-        replaced_bucket: config.bucket.replaces,
         free_bytes_min: config.data.free_bytes_min,
         sync_filesystem: config.data.sync_filesystem,
         scrub: config.data.scrub,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_bucket::Bucket;
-use highwater_types::{Timestamp, TopicId, TopicPartition, wire};
+use highwater_types::{BucketId, Timestamp, TopicId, TopicPartition, wire};
 
 use crate::cache::{Cache, Download};
 use crate::object::Extent;
@@ -21,13 +21,13 @@ pub const COPIES: &str = "compacted";
 pub struct Tier {
     cache: Arc<Cache>,
     home: Option<TopicId>,
-    is_replacement: bool,
+    replaced: Option<BucketId>,
 }
 
 impl Tier {
     /// Creates an empty cache of this size.
     pub fn new(bucket: Bucket, cache_bytes: usize) -> Self {
-        Self { cache: Arc::new(Cache::new(bucket, cache_bytes)), home: None, is_replacement: false }
+        Self { cache: Arc::new(Cache::new(bucket, cache_bytes)), home: None, replaced: None }
     }
 
     /// Returns the tier for one topic, whose objects are stored under this id. A restored topic keeps its first one.
@@ -36,14 +36,14 @@ impl Tier {
         Self { home, ..self.clone() }
     }
 
-    /// States whether the bucket may have replaced a lost one, and so may lack what was uploaded earlier.
+    /// Names the lost bucket that this one replaces. This one may then lack what was uploaded earlier.
     #[must_use]
-    pub fn with_replacement(self, is_replacement: bool) -> Self {
-        Self { is_replacement, ..self }
+    pub fn replacing(self, replaced: Option<BucketId>) -> Self {
+        Self { replaced, ..self }
     }
 
-    pub const fn is_replacement(&self) -> bool {
-        self.is_replacement
+    pub const fn replaced(&self) -> Option<BucketId> {
+        self.replaced
     }
 
     pub fn bucket(&self) -> &Bucket {

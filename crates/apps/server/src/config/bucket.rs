@@ -31,6 +31,6 @@ impl BucketConfig {
     /// # Errors
     /// As [`BucketConfig::open`].
     pub fn open_tier(&self) -> Result<Option<Tier>, BucketError> {
-        Ok(self.open()?.map(|bucket| Tier::new(bucket, self.cache_bytes).with_replacement(self.replaces.is_some())))
+        Ok(self.open()?.map(|bucket| Tier::new(bucket, self.cache_bytes).replacing(self.replaces)))
     }
 }

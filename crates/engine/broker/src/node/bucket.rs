@@ -54,12 +54,12 @@ struct Agreement {
 impl Node {
     pub(super) fn watch_bucket(&self, options: &NodeOptions) {
         let (router, description) = (self.router.clone(), self.cluster_description.clone());
-        let task = match options.tier.as_ref().map(|tier| tier.bucket().clone()) {
+        let task = match options.tier.as_ref().map(|tier| (tier.bucket().clone(), tier.replaced())) {
             None => report_absence(router, description).boxed(),
-            Some(bucket) => {
+            Some((bucket, replaces)) => {
                 let agreement = Agreement {
                     bucket: bucket.clone(),
-                    replaces: options.replaced_bucket,
+                    replaces,
                     cluster: self.identity.cluster,
                     node: self.identity.uuid,
                     router,

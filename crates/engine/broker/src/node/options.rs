@@ -42,8 +42,6 @@ pub struct NodeOptions {
     pub groups: highwater_groups::consumer::Config,
     /// The bucket for tiered storage and restores.
     pub tier: Option<highwater_tier::Tier>,
-    /// The id of a lost bucket, whose place the one of this node may take.
-    pub replaced_bucket: Option<highwater_types::BucketId>,
     /// The pace of the background check.
     pub scrub: crate::scrub::ScrubOptions,
     pub clock: Clock,
@@ -72,7 +70,6 @@ impl NodeOptions {
                 ..highwater_groups::consumer::Config::default()
             },
             tier: None,
-            replaced_bucket: None,
             scrub: crate::scrub::ScrubOptions::default(),
             clock: Clock::system(),
         }

@@ -146,7 +146,7 @@ async fn only_the_owner_claims_a_bucket_again_and_only_once() {
     let id_of = |node: &Node| node.router().image().shared_bucket().map(|shared| shared.id);
     let replacing = async |dir, store, replaced_bucket| {
         let tier = tier(store, Duration::ZERO, DAY);
-        let options = NodeOptions { tier: Some(tier.clone()), replaced_bucket, ..options(dir) };
+        let options = NodeOptions { tier: Some(tier.clone().replacing(replaced_bucket)), ..options(dir) };
         (Node::start(options).await.unwrap(), tier.bucket().clone())
     };
     let until_says = async |bucket: &Bucket, words| until(async || bucket.failures().concat().contains(words)).await;

@@ -21,7 +21,7 @@ impl PartitionHandle {
     /// one, these may be the last copy. The oldest tells, because the others were uploaded later.
     pub(in crate::partition) async fn trusts_uploads(&self) -> bool {
         let reader = &self.reader;
-        let is_replacement = reader.cold.tier.as_ref().is_some_and(Tier::is_replacement);
+        let is_replacement = reader.cold.tier.as_ref().and_then(Tier::replaced).is_some();
         let (true, Ok(folder)) = (is_replacement, reader.folder()) else { return true };
         let (catalog, first) = (reader.catalog(), reader.log.state().log_start.max(reader.log_start()));
         let check = Box::pin(folder.check_object_at(&catalog, first));

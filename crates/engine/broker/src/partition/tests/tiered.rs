@@ -283,7 +283,8 @@ async fn a_stalled_bucket_is_awaited_once_and_not_by_each_limited_read_or_lookup
 async fn records_that_went_to_a_lost_bucket_stay_on_disk_until_they_are_uploaded_again() {
     let mut tiered = Tiered::new("local.retention.bytes=-2").await;
     tiered.fill(2, HOUR).await;
-    let mut tiered = tiered.restart_on(Tier::new(Bucket::in_memory(), 1 << 20).with_replacement(true)).await;
+    let lost = highwater_types::BucketId::from_bytes([1; 16]);
+    let mut tiered = tiered.restart_on(Tier::new(Bucket::in_memory(), 1 << 20).replacing(Some(lost))).await;
     tiered.set("local.retention.bytes=0");
     tiered.fill(1, HOUR).await;
     assert_eq!(tiered.marks(), [0, 0, 3]);
