@@ -5,10 +5,13 @@
 
 use std::path::PathBuf;
 
+use figment::Figment;
 use highwater_service::ProxyHeaders;
 use serde::Deserialize;
 
+use super::error::ConfigError;
 use super::units::{Auto, ByteSize, List, Period, Rules};
+use super::values::value_of;
 
 /// A setting with its documentation.
 #[derive(Clone, Copy, Debug)]
@@ -32,12 +35,23 @@ macro_rules! options {
         $($(#[doc = $doc:literal])+ $name:ident: $kind:ty = $default:literal;)+
     })+) => {
         /// The settings as given: every value has its type, but its range is not checked yet.
-        #[derive(Debug, Deserialize)]
+        #[derive(Debug)]
         pub(super) struct Raw {
             $(pub(super) $section: $Section,)+
         }
 
-        $(#[derive(Debug, Deserialize)]
+        impl Raw {
+            /// Reads each setting by itself, because figment generates 35 kB of code for every struct that it reads.
+            pub(super) fn read(figment: &Figment) -> Result<Self, ConfigError> {
+                Ok(Self {
+                    $($section: $Section {
+                        $($name: value_of(figment, concat!(stringify!($section), ".", stringify!($name)))?,)+
+                    },)+
+                })
+            }
+        }
+
+        $(#[derive(Debug)]
         pub(super) struct $Section {
             $($(#[doc = $doc])+ pub(super) $name: $kind,)+
         })+

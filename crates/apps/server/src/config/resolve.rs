@@ -21,7 +21,7 @@ use super::error::ConfigError;
 use super::layer::Layer;
 use super::raw::{self, Raw};
 use super::units::{Auto, ByteSize, List, Period};
-use super::values::{settings_of, wrong_type};
+use super::values::settings_of;
 use super::{
     AmqpConfig, AuthConfig, ClusterConfig, Config, DataConfig, GrpcConfig, HttpConfig, KafkaConfig, LimitsConfig,
     LoggingConfig, NamedListener, NodeConfig, RedisConfig, Setting, TlsConfig, TopicConfig,
@@ -50,7 +50,7 @@ const TEN_MINUTES: Duration = Duration::from_secs(600);
 
 pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
     let figment = layers.into_iter().fold(Figment::new(), Figment::merge);
-    let raw: Raw = figment.extract().map_err(|error| wrong_type(&figment, error))?;
+    let raw = Raw::read(&figment)?;
     let mut check = Check { settings: settings_of(&figment), tls: None, auth: AuthConfig::default() };
     check.tls = check.tls(raw.tls, raw.cluster.first_voters.0.len() > 1 || !raw.cluster.join.0.is_empty())?;
     check.auth = check.auth(raw.auth)?;

@@ -2,6 +2,7 @@
 
 use figment::Figment;
 use figment::value::Value;
+use serde::de::DeserializeOwned;
 
 use super::Setting;
 use super::error::ConfigError;
@@ -38,13 +39,12 @@ fn toml_text(value: &Value) -> String {
     }
 }
 
-/// Returns the error for a value that does not have the type of its setting.
-pub(super) fn wrong_type(figment: &Figment, error: figment::Error) -> ConfigError {
-    let key = error.path.join(".");
-    ConfigError::WrongType {
-        value: value_text(figment, &key),
-        source_name: source_text(figment, &key),
+/// Returns the value of a setting, if it has the right type.
+pub(super) fn value_of<T: DeserializeOwned>(figment: &Figment, key: &str) -> Result<T, ConfigError> {
+    figment.extract_inner(key).map_err(|error| ConfigError::WrongType {
+        key: key.to_owned(),
+        value: value_text(figment, key),
+        source_name: source_text(figment, key),
         problem: error.kind.to_string(),
-        key,
-    }
+    })
 }
