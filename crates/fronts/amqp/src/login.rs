@@ -32,7 +32,7 @@ pub(crate) async fn log_in(
 
 /// Continues a session with a new token or password of its user.
 pub(crate) async fn renew(guest: &Guest, session: &Session, secret: &[u8]) -> Result<(), Exception> {
-    let login = by_password(guest, session.user().unwrap_or_default(), &String::from_utf8_lossy(secret)).await;
+    let login = guest.login_with_password(session.user().unwrap_or_default(), &String::from_utf8_lossy(secret)).await;
     login
         .and_then(|login| session.renew(&login))
         .map_err(|error| refused(Code::NotAllowed, "New secret was refused.", &error))
@@ -56,7 +56,7 @@ async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Resul
         "ANONYMOUS" => (ANONYMOUS_USER.to_owned(), ANONYMOUS_USER.to_owned()),
         _ => return Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
     };
-    Ok((by_password(guest, &name, &password).await?, name))
+    Ok((guest.login_with_password(&name, &password).await?, name))
 }
 
 /// Reads the response of `AMQPLAIN`, which is a table without its length. A table can take 40 times its encoded size in
@@ -67,12 +67,4 @@ fn credentials_in_table(response: &Bytes) -> Option<(String, String)> {
     let table = Table::from_all(&sized).ok()?;
     let text = |name| table.get(name).and_then(Value::as_str).map(str::to_owned);
     text("LOGIN").zip(text("PASSWORD"))
-}
-
-async fn by_password(guest: &Guest, name: &str, password: &str) -> Result<Session, ApiError> {
-    // RabbitMQ's clients send an OAuth 2 token as the password, without a name.
-    if name.is_empty() && (guest.needs_login() || guest.has_provider()) {
-        return guest.login_with_token(password).await;
-    }
-    guest.login_with_password(name, password).await
 }

@@ -40,7 +40,10 @@ async fn a_token_logs_in_until_it_is_withdrawn() {
     let billing = client(&fixture, Some(("billing", &token))).await.admin();
     let code = async || billing.cluster_health().await.err().and_then(|error| error.code());
     assert_eq!(code().await, None, "it is as good as the password");
-    for (user, password) in [("admin", token.as_str()), ("billing", &expired), ("billing", "hw_invented")] {
+    client(&fixture, Some(("", &token))).await.admin().cluster_health().await.expect("it needs no name");
+    for (user, password) in
+        [("", "pencil"), ("admin", token.as_str()), ("billing", &expired), ("billing", "hw_invented")]
+    {
         let found = client(&fixture, Some((user, password))).await.admin().list_topics().await.unwrap_err();
         assert_eq!(found.code(), Some(ErrorCode::Unauthenticated), "{user}");
     }
