@@ -150,6 +150,7 @@ async fn continue_working(site: &Site) {
     assert_eq!(site.attempt("topic restore local --as other", "").code, Some(3));
     assert!(site.run("topic list --deleted").contains("jobs"));
     site.run("topic restore jobs");
+    assert!(site.attempt("topic restore jobs", "").stderr.contains("restored already"));
 
     assert_eq!(site.run("consume jobs --exit-at-end"), "one\ntwo\nthree\nfour\nfive\n");
     assert_eq!(site.run(WORK), "five");

@@ -31,7 +31,11 @@ impl Service {
         };
         let Some(remains) = self.deleted_topics.list().into_iter().map(|(remains, _)| remains).find(is_meant) else {
             let error = CommandError::NotRestorable { name };
-            return Err(ApiError::new(error.code(), error.to_string()));
+            let advice = match self.router.topic(&new_name).is_ok_and(|topic| topic.origin.is_some()) {
+                true => format!("; topic '{new_name}' exists, and has been restored already"),
+                false => String::new(),
+            };
+            return Err(ApiError::new(error.code(), format!("{error}{advice}")));
         };
         let plan =
             self.deleted_topics.restore(&remains, new_name, skip_damaged).await.map_err(|error| match error {

@@ -103,9 +103,8 @@ impl Checker {
             }
         }
         self.counts.frames += 1;
-        if header.kind != EntryKind::Joined {
-            self.counts.records += u64::from(header.record_count);
-        }
+        // The frame counts offsets, also those that compaction or a restore has left without a record.
+        self.counts.records += frame.batch.as_ref().map_or(0, |batch| u64::from(batch.record_count));
         let what = self.order(header.id.index.get()).or_else(|| self.batch(frame, header.kind, header.record_count));
         self.next_index = Some(frame.joined().map_or(header.id.index, |joined| joined.last).next().get());
         self.next_offset = self.next_offset.map(|offset| offset + u64::from(header.record_count));
@@ -162,7 +161,7 @@ mod tests {
     use highwater_storage::frame::{FrameError, FrameHeader};
     use highwater_storage::log::SegmentNumber;
     use highwater_storage::log::manifest::SegmentEnd;
-    use highwater_types::{EntryId, LogIndex, Offset};
+    use highwater_types::{EntryId, LogIndex, Offset, OffsetRange, Timestamp, batch};
 
     use super::*;
 
@@ -238,5 +237,15 @@ mod tests {
     fn a_missing_entry_is_damage_wherever_it_is_missing() {
         assert_eq!(wrong(facts(2, 224), true, &[good(112, 0, 0), good(152, 2, 0)]), [152], "in the middle");
         assert_eq!(wrong(facts(2, 224), true, &[good(112, 0, 0), good(152, 1, 0)]), [224], "at the end");
+    }
+
+    #[test]
+    fn a_gap_counts_as_no_records() {
+        let offsets = OffsetRange::new(Offset::ZERO, Offset::new(1_000).unwrap());
+        let (payload, blank) = (batch::gap(offsets, Timestamp::from_ms(0)).unwrap(), good(112, 0, 0));
+        let header = blank.header.map(|header| FrameHeader { kind: EntryKind::Data, record_count: 1_000, ..header });
+        let gap = FrameDump { position: 112, header, batch: batch::BatchHeader::read(&payload).ok(), payload };
+        let mut checker = Checker::new(None, true);
+        assert_eq!((checker.frame(&gap), checker.counts.records), (None, 0));
     }
 }
