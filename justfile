@@ -84,7 +84,7 @@ upgrade *OLD="f2f1793 430fca7 8e21f5c":
 
 # run every schedule of the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
 simulate SEEDS FIRST="1":
-    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --workspace --test simulation -- --nocapture --skip planted_bugs
+    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --profile simulation -p highwater-service --test simulation -- --nocapture --skip planted_bugs
 
 # repeat one seed of a schedule, named by its test, and print its trace: just resimulate 42 a_node_alone
 resimulate SEED TEST="three_nodes":
@@ -122,6 +122,14 @@ compose-test:
 # stop and start the pods of the Helm chart, and close it, in a Kubernetes of this machine's own; needs Docker and root
 kubernetes-test:
     cargo test --locked --workspace --test system -- --include-ignored --nocapture deploy::pods deploy::the_chart_encrypts
+
+# measure every table of docs/performance.md with one binary, in about an hour and a half; needs root
+performance-page BINARY:
+    bench/performance --binary {{ BINARY }}
+    bench/mixed --binary {{ BINARY }} --page-only --rounds 3 --seconds 15
+    bench/perftest --binary {{ BINARY }} --page-only --rounds 3
+    bench/groups --binary {{ BINARY }} --only share
+    for part in sqs redis tiered mirror; do "bench/$part" --binary {{ BINARY }}; done
 
 # measure beside Kafka, NATS and RabbitMQ for up to 40 minutes, and write docs/performance.md; see bench/README.md
 performance *OPTIONS:

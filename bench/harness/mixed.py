@@ -181,7 +181,18 @@ def parse_arguments() -> argparse.Namespace:
     add("--seconds", type=options.positive, default=30, help="measured time of each run (default: %(default)s)")
     add("--table", choices=[*TABLES, DISKS], action="append", help="measure only this one; may be repeated")
     add("--only", type=re.compile, default="", metavar="REGEX", help="measure the loads that match; writes no page")
+    options.add_page_only(parser)
     return parser.parse_args()
+
+
+def chosen_loads(arguments: argparse.Namespace, name: str) -> dict[str, Load]:
+    """Return the loads of a table that are to be measured."""
+    on_page = {row.rpartition(": ")[0] for row in SHOWN.get(name, [])}
+    return {
+        label: load
+        for label, load in TABLES[name].loads.items()
+        if arguments.only.search(label) and (label in on_page or not arguments.page_only)
+    }
 
 
 def shown(name: str, block: str) -> dict[str, str]:
@@ -223,11 +234,13 @@ def main() -> int:
     arguments = parse_arguments()
     if arguments.smoke:
         arguments.rounds = arguments.seconds = 1
-    names = arguments.table or [*TABLES, DISKS]
+    names = arguments.table or ([*SHOWN] if arguments.page_only else [*TABLES, DISKS])
+    if arguments.page_only and not set(names) <= set(SHOWN):
+        raise RunError(f"the page shows only the tables {' and '.join(SHOWN)}; leave out --page-only")
     tables = {
         name: replace(table, loads=loads)
         for name, table in TABLES.items()
-        if name in names and (loads := {it: load for it, load in table.loads.items() if arguments.only.search(it)})
+        if name in names and (loads := chosen_loads(arguments, name))
     }
     if arguments.only.pattern and not tables:
         raise RunError(f"no load matches --only {arguments.only.pattern}; the printed tables have their names")

@@ -37,6 +37,11 @@ def new_parser(name: str, description: str | None, rounds: int) -> argparse.Argu
     return parser
 
 
+def add_page_only(parser: argparse.ArgumentParser) -> None:
+    """Add the option --page-only."""
+    parser.add_argument("--page-only", action="store_true", help="leave out the loads that the page does not show")
+
+
 def positive(text: str) -> int:
     """Parse a count."""
     if int(text) < 1:

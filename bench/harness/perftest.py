@@ -29,6 +29,7 @@ LOADS = {
     "--queue-pattern {queue}-%d --queue-pattern-from 1 --queue-pattern-to 3",
     STEADY: "--confirm 1000 --rate 1000 --queue {queue}",
 }
+SHOWN = ("1 confirm in flight", "1,000 in flight")
 EVERY_LOAD = "--size 1024 --flag persistent --qos 1000 --multi-ack-every 100 --auto-delete false"
 COLUMNS = {"confirmed": "confirmed", "received": "received", "p50_us": "median consumer", "p99_us": "99th p. consumer"}
 EXPIRY_MS = 1000
@@ -88,7 +89,7 @@ def report(results: Results) -> pages.Report:
     }
     made = {name: table(results, title, [(load, load, name) for load in unpaced]) for name, title in titles.items()}
     latency = table(results, f"µs at {STEADY}", [("p50", STEADY, "p50_us"), ("p99", STEADY, "p99_us")])
-    shown = cells.excerpt(made["confirmed"], "1 confirm in flight", "1,000 in flight")
+    shown = cells.excerpt(made["confirmed"], *SHOWN)
     printed = [pages.with_setup(results, *made.values(), latency), results.about["Runs"]]
     return pages.Report(printed, {"rabbitmq": pages.with_setup(results, shown, latency)})
 
@@ -113,6 +114,7 @@ def measure(arguments: argparse.Namespace) -> Results:
         cases = {
             name: {system: partial(perftest.run, *target, load) for system, target in targets.items()}
             for name, load in LOADS.items()
+            if name in (*SHOWN, STEADY) or not arguments.page_only
         }
         interleave(cases, results, rounds)
     return results
@@ -124,6 +126,7 @@ def main() -> int:
     add = parser.add_argument
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
     add("--seconds", type=options.positive, default=15, help="length of each run (default: %(default)s)")
+    options.add_page_only(parser)
     arguments = parser.parse_args()
     return pages.conclude(measure(arguments), arguments.cache / "perftest.json", report, is_smoke=arguments.smoke)
 
