@@ -8,6 +8,15 @@ use super::NodeOptions;
 use super::error::{GroupName, StartError};
 use crate::{raft, runtime};
 
+/// A little more than the reserve of the data directory. Once that is released, it looks like free space, but the existing
+/// logs need it for elections, acks and deletions.
+const NEW_LOG_FREE_BYTES_MIN: u64 = 5 << 20;
+
+/// Returns whether the disk has room for new partitions. Blocks.
+pub(super) fn has_room_for_new_logs(data: &DataDir) -> bool {
+    !data.space().is_ok_and(|space| space.free_bytes < NEW_LOG_FREE_BYTES_MIN)
+}
+
 /// Opens the data directory, and lists its logs before anything is changed.
 pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Vec<LogKey>), StartError> {
     let (disk, path, sync_filesystem) = (Arc::clone(&options.disk), options.data_dir.clone(), options.sync_filesystem);
@@ -37,15 +46,18 @@ pub(super) async fn open_log(
     has_peers: bool,
 ) -> Result<Log, StartError> {
     let data = Arc::clone(data);
-    on_disk(move || match raft::open_log(&data, key, &options, &of.to_string(), has_peers) {
-        Ok((log, report)) => {
-            for name in &report.foreign {
-                tracing::warn!(name = %name.display(), "ignoring a file that highwater did not create");
-            }
-            tracing::debug!(log = %key, ?report, "opened the log of {of}");
-            Ok(log)
+    on_disk(move || {
+        let is_new_partition = of != GroupName::Metadata && data.votes().get(key).is_none();
+        if is_new_partition && !has_room_for_new_logs(&data) {
+            return Err(StartError::NoRoom(of));
         }
-        Err(cause) => Err(StartError::Log { of, cause: Box::new(cause) }),
+        let opened = raft::open_log(&data, key, &options, &of.to_string(), has_peers);
+        let (log, report) = opened.map_err(|cause| StartError::Log { of: of.clone(), cause: Box::new(cause) })?;
+        for name in &report.foreign {
+            tracing::warn!(name = %name.display(), "ignoring a file that highwater did not create");
+        }
+        tracing::debug!(log = %key, ?report, "opened the log of {of}");
+        Ok(log)
     })
     .await
 }

@@ -37,6 +37,9 @@ pub enum StartError {
         /// The reason.
         cause: Box<OpenLogError>,
     },
+    /// The partition is created once the disk has space.
+    #[error("{0} cannot be created, because the disk is full; free space, or delete topics")]
+    NoRoom(GroupName),
     /// The restore that prepared the data directory did not finish.
     #[error("the restore into {} was interrupted; run 'highwater restore --from-bucket' again", .0.display())]
     UnfinishedRestore(PathBuf),
@@ -99,6 +102,7 @@ impl StartError {
     /// Returns whether another attempt can succeed once the disk has free space.
     pub(super) fn is_disk_full(&self) -> bool {
         match self {
+            Self::NoRoom(_) => true,
             Self::File(error) => error.is_disk_full(),
             Self::Log { cause, .. } => matches!(&**cause, OpenLogError::File(error) if error.is_disk_full()),
             Self::Group { cause, .. } => cause.is_disk_full(),

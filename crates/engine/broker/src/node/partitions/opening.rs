@@ -14,6 +14,7 @@ use highwater_types::{EntryId, NodeId, TopicPartition};
 use super::{CONCURRENT_MAX, Partitions, Running};
 use crate::coordinator::{Coordinator, CoordinatorSpec};
 use crate::node::desired_partitions::{Bootstrap, DesiredPartition};
+use crate::node::disk::has_room_for_new_logs;
 use crate::node::error::{GroupName, StartError};
 use crate::node::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
 use crate::node::{open_log, replica_generation};
@@ -75,8 +76,8 @@ impl Partitions {
         if !new.is_empty() {
             let (data, first, now) =
                 (Arc::clone(&self.spec.data), seed::first_entry(&[self.spec.node]), self.spec.clock.now());
-            match blocking(move || data.create_logs(new, &first, now)).await {
-                Ok(Ok(created)) => logs.extend(created.into_iter().map(|log| (log.key(), log))),
+            match blocking(move || has_room_for_new_logs(&data).then(|| data.create_logs(new, &first, now))).await {
+                Ok(Some(Ok(created))) => logs.extend(created.into_iter().map(|log| (log.key(), log))),
                 // The disk may have room for some of them, and each of the others reports its own error.
                 failed => tracing::debug!(?failed, "new logs are created one by one"),
             }

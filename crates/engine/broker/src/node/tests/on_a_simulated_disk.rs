@@ -116,6 +116,26 @@ fn a_full_disk_refuses_records_and_takes_them_again_once_there_is_room() {
 }
 
 #[test]
+fn new_partitions_leave_the_reserve_to_a_start_on_a_full_disk() {
+    let disk = SimDisk::new(9);
+    runtime().block_on(async {
+        let node = Node::start(sim_options(&disk)).await.unwrap();
+        let old = node.controller().create_topic(topic("old", 1)).await.unwrap();
+        node.router().wait_until_open(old.id, Duration::from_secs(20)).await;
+        disk.fill();
+        node.controller().create_topic(topic("new", 100)).await.unwrap();
+        node.shutdown().await.unwrap();
+    });
+    let disk = disk.reboot();
+    runtime().block_on(async {
+        let node = Node::start(sim_options(&disk)).await.unwrap();
+        assert_eq!(node.data.logs().unwrap().len(), 2, "those of the metadata and the old topic");
+        node.router().open_partitions()[0].1.replica().wait_until_serving().await.unwrap();
+        node.shutdown().await.unwrap();
+    });
+}
+
+#[test]
 fn a_partition_that_found_no_room_is_opened_once_there_is_some() {
     let disk = SimDisk::new(8);
     runtime().block_on(async {

@@ -108,8 +108,10 @@ impl Replica {
             }
             self.stop_abruptly().await;
             let is_poisoned = log.poisoned().is_some();
+            // The node reports a failed or full disk once, and not for each log.
             if let Err(error) = self.on_log(move || log.close()).await
                 && !is_poisoned
+                && !error.is_disk_full()
             {
                 tracing::error!(error = &error as &dyn std::error::Error, "the log was not closed");
             }

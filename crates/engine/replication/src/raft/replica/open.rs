@@ -159,7 +159,8 @@ impl Replica {
     /// When the replica has stopped.
     pub fn is_initialized(&self) -> BoxFuture<'_, Result<bool, ReplicaError>> {
         Box::pin(async move {
-            if self.is_steady() {
+            // The core does not answer while its vote waits for disk space, and the start of the node must go on.
+            if self.is_steady() || self.log().state().last.is_some() {
                 return Ok(true);
             }
             self.core().await?.is_initialized().await.map_err(|fatal| self.raft_error(&fatal))

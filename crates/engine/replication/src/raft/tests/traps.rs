@@ -314,6 +314,23 @@ async fn behind_a_refused_proposal_nothing_with_the_same_guard_is_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn opening_a_group_does_not_wait_for_an_election_on_a_full_disk() {
+    let rig = Rig::new();
+    let log = rig.log();
+    log.reserve(64 << 10).unwrap();
+    let replica = Replica::open(rig.spec(log, Seen::default())).await.unwrap();
+    rig.disk.set_capacity(Some(0));
+    replica.initialize(&[NODE]).await.unwrap();
+    let (core, second) = (replica.core().await.unwrap(), std::time::Duration::from_secs(1));
+    assert!(tokio::time::timeout(second, core.is_initialized()).await.is_err(), "the core waits for the disk");
+    tokio::time::timeout(30 * second, replica.initialize_at_open(&[NODE])).await.unwrap().unwrap();
+    drop(core);
+    rig.disk.set_capacity(None);
+    replica.wait_until_serving().await.unwrap();
+    replica.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_full_disk_a_group_is_not_begun_and_its_replica_lives_on() {
     let rig = Rig::new();
     let space = rig.data.space().unwrap();
