@@ -42,7 +42,7 @@ pub use certificate::CertificateError;
 pub use connector::{ConnectError, Connector};
 pub use files::{KeyFiles, TlsError, TlsFiles};
 pub use foreign::{ForeignTls, ForeignTrust, connect_foreign, refused_certificate};
-pub use http_client::{AddressFilter, HttpClient, HttpOptions, system_authorities};
+pub use http_client::{AddressFilter, HttpClient, HttpOptions, is_without_tls, system_authorities};
 pub use log_once::LogOnce;
 pub use places::{Place, Places, Pool};
 pub use port::{Port, Trust};

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
+use highwater_net::is_without_tls;
 use object_store::RetryError;
-use rustls::InvalidMessage;
 
 use crate::Bucket;
 
@@ -90,7 +90,7 @@ impl Bucket {
             _ if self.0.directory.is_some() => {
                 ("cannot be used", "check that the directory is mounted, and that the node may write to it")
             }
-            _ if causes().any(is_without_tls) => ("does not answer with TLS", "begin bucket.endpoint with http://"),
+            _ if is_without_tls(error) => ("does not answer with TLS", "begin bucket.endpoint with http://"),
             (.., Some(ErrorKind::InvalidData | ErrorKind::Other)) => {
                 ("cannot be reached", "check bucket.endpoint; for a private CA, name its certificate in AWS_CA_BUNDLE")
             }
@@ -103,14 +103,6 @@ impl Bucket {
         let is_overload = status.is_some_and(|status| matches!(status.as_u16(), 429 | 503));
         let error = self.error(format!("{what} ({}): {advice}", detail.trim_end().replace(char::is_control, " ")));
         BucketError { kind: if is_overload { Kind::Overload } else { Kind::Failure }, ..error }
-    }
-}
-
-fn is_without_tls(error: &(dyn Error + 'static)) -> bool {
-    // An `io::Error` does not name the error that it wraps as its source.
-    match error.downcast_ref().and_then(io::Error::get_ref) {
-        Some(inner) => is_without_tls(inner),
-        None => matches!(error.downcast_ref(), Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType))),
     }
 }
 

@@ -30,11 +30,11 @@ impl Service {
             topic.name == name && id.as_ref().is_none_or(|id| *id == topic.id.to_string())
         };
         let Some(remains) = self.deleted_topics.list().into_iter().map(|(remains, _)| remains).find(is_meant) else {
-            let error = CommandError::NotRestorable { name };
-            let advice = match self.router.topic(&new_name).is_ok_and(|topic| topic.origin.is_some()) {
-                true => format!("; topic '{new_name}' exists, and has been restored already"),
-                false => String::new(),
-            };
+            let existing = [&new_name, &name].map(|name| self.router.topic(name).ok());
+            let restored = existing.into_iter().flatten().find(|topic| topic.origin.is_some());
+            let advice =
+                restored.map(|topic| format!("; topic '{}' exists, and has been restored already", topic.name));
+            let (error, advice) = (CommandError::NotRestorable { name }, advice.unwrap_or_default());
             return Err(ApiError::new(error.code(), format!("{error}{advice}")));
         };
         let plan =

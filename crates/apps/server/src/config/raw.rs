@@ -70,7 +70,7 @@ macro_rules! options {
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "lowercase", expecting = "\"human\" or \"json\"")]
 pub enum LogFormat {
     /// Readable text, for a terminal.
     Human,
@@ -80,7 +80,7 @@ pub enum LogFormat {
 
 /// The permission to sync the filesystem of the data directory as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "lowercase", expecting = "\"auto\" or \"never\"")]
 pub(super) enum SyncFilesystem {
     /// Wherever that is known to work, when many files are due.
     Auto,

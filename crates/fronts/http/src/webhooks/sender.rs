@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_net::{HttpClient, HttpOptions, system_authorities};
+use highwater_net::{HttpClient, HttpOptions, is_without_tls, system_authorities};
 use highwater_notation::text::exact_duration;
 use highwater_proto::v1;
 use highwater_runtime as runtime;
@@ -56,7 +56,10 @@ impl Sender {
             Ok(Response { status, error, retry_after_ms }) => (entry.end(Some(status), error), retry_after_ms),
             Err(error) => {
                 let causes = std::iter::successors(Some(&*error as &dyn Error), |error| (*error).source());
-                let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+                let cause = match is_without_tls(&*error) {
+                    true => "the server does not answer with TLS; check the scheme and the port of the URL".to_owned(),
+                    false => causes.last().map(ToString::to_string).unwrap_or_default(),
+                };
                 (entry.end(None, Some(format!("the call failed: {cause}"))), 0)
             }
         }
