@@ -125,7 +125,7 @@ kubernetes-test:
 
 # measure every table of docs/performance.md with one binary, in about an hour and a half; needs root
 performance-page BINARY:
-    bench/performance --binary {{ BINARY }}
+    bench/performance --binary {{ BINARY }} --rounds 3
     bench/mixed --binary {{ BINARY }} --page-only --rounds 3 --seconds 15
     bench/perftest --binary {{ BINARY }} --page-only --rounds 3
     bench/groups --binary {{ BINARY }} --only share
