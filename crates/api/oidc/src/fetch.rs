@@ -1,22 +1,19 @@
 //! Fetches documents from the identity provider, through its redirects and through a proxy.
-#![allow(clippy::disallowed_methods, reason = "the CA certificates and the token are the operator's files")]
+#![allow(clippy::disallowed_methods, reason = "the token is the operator's file")]
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use highwater_net::{HttpClient, HttpOptions, system_authorities};
+use highwater_net::{HttpClient, HttpOptions, read_authorities};
 use highwater_types::text_file;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Response, Uri};
 use percent_encoding::percent_decode_str;
-use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 
 use crate::{ProviderError, ProviderOptions};
 
@@ -36,7 +33,7 @@ impl Fetcher {
         let file = options.authority.as_deref();
         let shown = || file.map_or_else(|| "the system".to_owned(), |path| path.display().to_string());
         let failed = |reason: String| ProviderError::Authority { path: shown(), reason };
-        let authorities = file.map_or_else(|| Ok(system_authorities()), read_authorities).map_err(failed)?;
+        let authorities = read_authorities(file).map_err(failed)?;
         let proxy = options.proxy.clone().map(|proxy| (proxy.address, proxy.login));
         let client = HttpClient::new(authorities, HttpOptions { proxy, ..HttpOptions::default() });
         Ok(Self { client: client.map_err(|error| failed(error.to_string()))?, token_file: options.token_file.clone() })
@@ -144,14 +141,6 @@ fn whole(error: &dyn std::error::Error) -> String {
         text += "; set auth.oidc_authority to the CA certificate of the provider";
     }
     text
-}
-
-fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
-    let text = std::fs::read(path).map(text_file::decode_pem).map_err(|error| error.to_string())?;
-    let certificates = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(certificates.map_err(|error| error.to_string())?);
-    if store.is_empty() { Err("it contains no PEM certificate".to_owned()) } else { Ok(store) }
 }
 
 #[cfg(test)]

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use rustls::AlertDescription::{
     BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown, UnknownCA,
 };
+use rustls::ClientConfig;
 use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::certificate::Certificate;
 use crate::connector::server_name;
 use crate::files::KEY_KINDS;
+use crate::roots::{parse_authorities, system_authorities};
 use crate::tcp::open;
 use crate::validity::{NodeTime, ServerVerifier};
 use crate::{ConnectError, Stream, configs, refusal};
@@ -42,13 +43,13 @@ impl ForeignTls {
     /// # Errors
     /// Which of the texts cannot be used. The error quotes none.
     pub fn new(trust: ForeignTrust<'_>) -> Result<Self, String> {
-        let read =
-            |text: &str| CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok).collect::<Vec<_>>();
-        let (provider, mut roots) = (configs::provider(), RootCertStore::empty());
-        roots.add_parsable_certificates(match trust.authorities {
-            "" => rustls_native_certs::load_native_certs().certs,
-            text => read(text),
-        });
+        let roots = match trust.authorities {
+            "" => system_authorities(),
+            text => parse_authorities(text.as_bytes(), &"the settings of a mirror").map_err(|reason| {
+                format!("the CA certificate cannot be used, because {reason}; give a valid one in PEM")
+            })?,
+        };
+        let provider = configs::provider();
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build();
         let chains = chains.map_err(|_| "there is no valid CA certificate; give one in PEM")?;
         let verifier = ServerVerifier { chains, time: NodeTime::default(), checks_name: trust.checks_name };
@@ -58,7 +59,8 @@ impl ForeignTls {
         if trust.certificate.is_empty() {
             return Ok(Self(Arc::new(builder.with_no_client_auth())));
         }
-        let certified = certified(read(trust.certificate), trust.key)?;
+        let chain = CertificateDer::pem_slice_iter(trust.certificate.as_bytes()).map_while(Result::ok).collect();
+        let certified = certified(chain, trust.key)?;
         Ok(Self(Arc::new(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified))))))
     }
 }

@@ -19,7 +19,7 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustls::{ClientConfig, InvalidMessage, RootCertStore};
+use rustls::{ClientConfig, RootCertStore};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tower_service::Service;
@@ -94,21 +94,6 @@ impl HttpClient {
     fn send(&self, request: Request<AnyBody>) -> ResponseFuture {
         self.0.request(request)
     }
-}
-
-/// Reads the CA certificates of the system. Without any, servers are still reached by plain HTTP. Blocks.
-pub fn system_authorities() -> RootCertStore {
-    let mut authorities = RootCertStore::empty();
-    authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    authorities
-}
-
-/// Returns whether a request with HTTPS failed because the server has answered without TLS.
-pub fn is_without_tls(error: &(dyn Error + 'static)) -> bool {
-    // An `io::Error` does not name the error that it wraps as its source.
-    let wrapped = error.downcast_ref().and_then(io::Error::get_ref).map(|inner| inner as &dyn Error);
-    matches!(error.downcast_ref(), Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)))
-        || wrapped.or(error.source()).is_some_and(is_without_tls)
 }
 
 /// Opens the TCP connections of a client.

@@ -78,10 +78,15 @@ pub(crate) fn of_node(error: &io::Error) -> String {
 /// Returns whether the other side answered a handshake like a program without TLS: with other bytes, or by closing the
 /// connection.
 pub(crate) fn is_plain(error: &io::Error) -> bool {
-    match error.get_ref().and_then(|error| error.downcast_ref::<Error>()) {
-        Some(error) => matches!(error, Error::InvalidMessage(InvalidMessage::InvalidContentType)),
-        None => matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset),
-    }
+    is_without_tls(error) || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
+}
+
+/// Returns whether an error, or one of its causes, says that the server has answered without TLS.
+pub fn is_without_tls(error: &(dyn std::error::Error + 'static)) -> bool {
+    // An `io::Error` does not name the error that it wraps as its source.
+    let wrapped = error.downcast_ref().and_then(io::Error::get_ref).map(|inner| inner as &dyn std::error::Error);
+    matches!(error.downcast_ref(), Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)))
+        || wrapped.or(error.source()).is_some_and(is_without_tls)
 }
 
 fn of_certificate(problem: &CertificateError) -> String {

@@ -245,3 +245,23 @@ async fn a_certificate_may_be_valid_at_the_time_of_the_node_instead_of_the_syste
     assert!(connect(&in_year(2002), &in_year(2000)).await.0.is_err());
     assert!(connect(&in_year(2000), &in_year(2002)).await.0.is_err());
 }
+
+#[test]
+fn a_bundle_is_read_as_windows_saves_it_and_needs_one_intact_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("bundle.crt");
+    Authority::create(&path);
+    let pem = std::fs::read_to_string(&path).unwrap();
+    let read = |bytes: Vec<u8>| {
+        std::fs::write(&path, bytes).unwrap();
+        crate::read_authorities(Some(&path)).map(|roots| roots.len())
+    };
+    let saved = format!("\u{feff}{pem}{pem}").replace('\n', "\r\n");
+    assert_eq!(read(saved.encode_utf16().flat_map(u16::to_le_bytes).collect()), Ok(2));
+    assert_eq!(read(saved.into()), Ok(2));
+    let (cut, garbled) = (&pem[..100], pem.replacen("MII", "!!!", 1));
+    assert_eq!(read(format!("{garbled}{pem}{cut}").into()), Ok(1));
+    for unusable in [cut, ""] {
+        assert!(read(unusable.into()).unwrap_err().contains("no intact PEM certificate"));
+    }
+}

@@ -5,14 +5,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use highwater_net::{HttpOptions, system_authorities};
+use highwater_net::{HttpOptions, read_authorities};
 use http_body_util::{BodyExt, Limited};
 use hyper::header::{HeaderValue, USER_AGENT};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
-use rustls::RootCertStore;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Shorter than the time after which servers close an idle connection.
@@ -27,7 +26,9 @@ pub(super) struct Transport(highwater_net::HttpClient);
 impl Transport {
     /// Trusts the CA certificates in a file, or those of the system.
     pub(super) fn new(authority: Option<&str>) -> super::Result<Self> {
-        let authorities = authority.map_or_else(|| Ok(system_authorities()), read_authorities)?;
+        let authorities = read_authorities(authority.map(Path::new)).map_err(|reason| {
+            format!("{} cannot be used ({reason}): correct AWS_CA_BUNDLE", authority.unwrap_or_default())
+        })?;
         let options = HttpOptions {
             connect_timeout: CONNECT_TIMEOUT,
             idle_timeout: IDLE_TIMEOUT,
@@ -36,15 +37,6 @@ impl Transport {
         };
         Ok(Self(highwater_net::HttpClient::new(authorities, options)?))
     }
-}
-
-fn read_authorities(path: &str) -> super::Result<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_certs_from_paths(Some(Path::new(path)), None).certs);
-    if roots.is_empty() {
-        return Err(format!("no PEM certificate can be read from {path}: correct AWS_CA_BUNDLE").into());
-    }
-    Ok(roots)
 }
 
 impl HttpConnector for Transport {
