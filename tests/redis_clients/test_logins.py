@@ -36,6 +36,15 @@ def test_a_stranger_can_only_log_in(node):
     wire.close()
 
 
+def test_a_token_needs_no_name_while_anonymous_clients_are_allowed(start):
+    node = require_logins(start(1, {"auth.allow_anonymous": True}))
+    [created] = node.rows("token create ci admin")
+    wire = Wire(node.address("redis"))
+    assert wire.ask("AUTH", created["token"] + "x").startswith("-WRONGPASS")
+    assert wire.ask("AUTH", created["token"]) == "+OK"
+    wire.close()
+
+
 def test_a_user_without_rules_sees_and_changes_nothing(node, key):
     [entry] = fill(admin_of(node), key, 1)
     client = user_with(node, key)

@@ -256,13 +256,13 @@ impl Service {
     /// # Errors
     /// When the user does not exist or the password is wrong.
     pub(crate) async fn login_with_password(&self, name: &str, password: &str) -> Result<Login> {
-        // A token names its user. RabbitMQ's clients send it like this, and so does `curl -u :TOKEN`.
-        if name.is_empty() && (self.needs_login() || (self.logins.has_provider() && looks_like_token(password))) {
-            return self.login_with_token(password).await;
-        }
         let (image, from) = (self.router.image(), self.address());
         if !image.has_admin() && !self.logins.options.expects_user && image.user(name).is_none() {
             return Ok(Login::Anonymous);
+        }
+        // A token names its user. RabbitMQ's clients send it like this, and so does `curl -u :TOKEN`.
+        if name.is_empty() {
+            return self.login_with_token(password).await;
         }
         if let Some(login) = self.login_with_own_token(password, &image).filter(|login| login.name() == Some(name)) {
             return Ok(login);

@@ -21,11 +21,8 @@ impl Peer {
 
     async fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<()> {
         let (name, secret) = (String::from_utf8_lossy(user), String::from_utf8_lossy(password));
-        let may_be_token = (user.is_empty() || user == DEFAULT_USER) && self.guest.needs_login();
-        let login = match may_be_token && highwater_service::login::looks_like_token(&secret) {
-            true => self.guest.login_with_token(&secret).await,
-            false => self.guest.login_with_password(&name, &secret).await,
-        };
+        let is_unnamed = user == DEFAULT_USER && highwater_service::login::looks_like_token(&secret);
+        let login = self.guest.login_with_password(if is_unnamed { "" } else { &name }, &secret).await;
         let session = login.map_err(|error| match error.code.is_retryable() {
             true => Error::from(error),
             false => "WRONGPASS invalid username-password pair or user is disabled.".into(),
