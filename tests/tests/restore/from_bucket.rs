@@ -150,7 +150,9 @@ async fn continue_working(site: &Site) {
     assert_eq!(site.attempt("topic restore local --as other", "").code, Some(3));
     assert!(site.run("topic list --deleted").contains("jobs"));
     site.run("topic restore jobs");
-    assert!(site.attempt("topic restore jobs", "").stderr.contains("restored already"));
+    for again in ["topic restore jobs", "topic restore jobs --as other"] {
+        assert!(site.attempt(again, "").stderr.contains("restored already"), "{again}");
+    }
 
     assert_eq!(site.run("consume jobs --exit-at-end"), "one\ntwo\nthree\nfour\nfive\n");
     assert_eq!(site.run(WORK), "five");

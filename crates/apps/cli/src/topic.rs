@@ -183,6 +183,8 @@ async fn restore(admin: &Admin, args: RestoreArgs) -> Result<(), CliError> {
     }
     report.add(name.as_str(), restored.partitions);
     report.notes.push(format!("restored {name} with {}", count(restored.replicas, "replica")));
+    // The restore has succeeded, also if its user may not describe the topic.
+    admin.describe_topic(name.as_str()).await.iter().for_each(warn_of_no_leader);
     args.output.print(&report)
 }
 
@@ -212,6 +214,15 @@ fn warn_of_no_effect(config: &[KeyValue]) {
     }
 }
 
+/// A new partition may have to wait for disk space, for the bucket or for its nodes.
+fn warn_of_no_leader(found: &TopicDescription) {
+    let waiting = found.topic.partitions.iter().filter(|partition| partition.leader.is_none()).count();
+    if waiting > 0 {
+        let (partitions, name) = (count(waiting, "partition"), &found.topic.name);
+        remark(format_args!("{partitions} of topic {name} cannot be used yet; 'highwater cluster health' says why"));
+    }
+}
+
 /// Describes the topic once its leaders report all replicas as in sync. Immediately after a change a leader may not
 /// know a new replica yet, which would look like a fault.
 async fn describe_in_sync(admin: &Admin, topic: &TopicName) -> Result<TopicDescription, CliError> {
@@ -220,6 +231,7 @@ async fn describe_in_sync(admin: &Admin, topic: &TopicName) -> Result<TopicDescr
         let found = admin.describe_topic(topic.as_str()).await.about(topic)?;
         let mut replicas = found.topic.partitions.iter().flat_map(|partition| &partition.replica_status);
         if replicas.all(|replica| replica.is_in_sync == Some(true)) || clock::now() >= deadline {
+            warn_of_no_leader(&found);
             return Ok(found);
         }
         tokio::time::sleep(POLL_INTERVAL).await;

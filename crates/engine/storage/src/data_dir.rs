@@ -44,7 +44,7 @@ use crate::identity::{Identity, SetIdentityError};
 use crate::locks::lock;
 use crate::log::LogWatch;
 use crate::log_key::LogKey;
-use crate::reserve::Reserve;
+use crate::reserve::{NEW_LOG_FREE_BYTES_MIN, Reserve};
 use crate::sealed_file::{self, FileKind};
 use crate::starts::{STARTS, StartFile};
 use crate::votes::VoteFile;
@@ -320,6 +320,11 @@ impl DataDir {
     /// When the operating system cannot report it.
     pub fn space(&self) -> Result<DiskSpace, FileError> {
         self.disk.space(&self.path).map_err(FileError::io(FileStep::Space, &self.path))
+    }
+
+    /// Returns whether a new log would leave the space of the reserve to the existing ones.
+    pub fn has_room_for_new_logs(&self) -> bool {
+        !self.space().is_ok_and(|space| space.free_bytes < NEW_LOG_FREE_BYTES_MIN)
     }
 
     /// Limits the space that all logs together allocate before they need it, until the next call.

@@ -20,6 +20,9 @@ use crate::locks::lock;
 pub(crate) const RESERVE_BYTES: u64 = 4 << 20;
 /// The part that is given to the entries of logs at a time.
 const STEP_BYTES: u64 = RESERVE_BYTES / 8;
+/// A little more than the reserve. Once that is released, it looks like free space, but the existing logs need it for
+/// elections, acks and deletions.
+pub(crate) const NEW_LOG_FREE_BYTES_MIN: u64 = RESERVE_BYTES + RESERVE_BYTES / 4;
 /// The reserve is created again only if this many times its size is free, so that it does not compete with urgent
 /// writes.
 const FREE_SPACE_FACTOR: u64 = 4;

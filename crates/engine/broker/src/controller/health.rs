@@ -296,18 +296,7 @@ impl<'a> Checks<'a> {
         self.recovering(key, name);
         let (replicas, all) = (&assignment.replicas, assignment.replicas.len());
         let Some((node, leader)) = self.leader(key) else {
-            let silent = replicas.iter().filter(|node| !self.answers(**node)).count();
-            let (text, advice) = match silent <= all / 2 {
-                true => (
-                    format!("{name} has no leader"),
-                    "wait a few seconds; if it still has none, check the logs of its nodes",
-                ),
-                false => (
-                    format!("{name} has no leader: {silent} of its nodes [{assignment}] do not answer"),
-                    "bring back a majority of its nodes; until then it accepts no records. If they are lost, see `highwater recover cluster`",
-                ),
-            };
-            self.note(Critical, "leader-missing", text, advice);
+            self.without_leader(name, assignment);
             return None;
         };
         let in_sync = |node: &NodeId| {
@@ -323,6 +312,28 @@ impl<'a> Checks<'a> {
             self.note(severity, "replicas-behind", text, advice);
         }
         Some(leader)
+    }
+
+    fn without_leader(&mut self, name: &str, assignment: &Assignment) {
+        let replicas = &assignment.replicas;
+        let silent = replicas.iter().filter(|node| !self.answers(**node)).count();
+        let disk = |node: &NodeId| self.reports.get(node).and_then(|report| report.disk);
+        let full: Vec<&NodeId> = replicas.iter().filter(|node| disk(node).is_some_and(|disk| disk.is_full)).collect();
+        let (cause, advice) = if silent > replicas.len() / 2 {
+            (
+                format!(": {silent} of its nodes [{assignment}] do not answer"),
+                "bring back a majority of its nodes; until then it accepts no records. If they are lost, see \
+                 `highwater recover cluster`",
+            )
+        } else if !full.is_empty() && 2 * (silent + full.len()) >= replicas.len() {
+            (
+                format!(": the disk is full on its nodes [{}]", node_list(full)),
+                "add disk space, or delete topics; the partition opens once there is space",
+            )
+        } else {
+            (String::new(), "wait a few seconds; if it still has none, check the logs of its nodes")
+        };
+        self.note(Critical, "leader-missing", format!("{name} has no leader{cause}"), advice);
     }
 
     /// Checks the move of a partition that has a leader. `age` is the time that the move has been at the same step.

@@ -67,19 +67,19 @@ impl BucketWaits {
         }
         let turns = Arc::clone(&self.seedings);
         self.start(seeding.key, |stop| async move {
-            while let Some(turn) = stop.run_until_cancelled(turns.acquire()).await {
-                let result = seeding.clone().run(stop.clone()).await;
-                drop(turn);
-                let failed = result.err().filter(|_| !stop.is_cancelled());
-                let failed = failed.map(|cause| StartError::Restore { of: of.clone(), cause: Box::new(cause) });
+            let report = |failed: Option<StartError>| {
                 let text = failed.as_ref().map(ToString::to_string);
                 seeding.tier.iter().for_each(|tier| tier.bucket().note_failure(SEEDING, text.clone()));
                 upkeep.note(SEEDING, failed.map_or(Ok(()), Err));
-                if text.is_none() {
-                    break;
-                }
+            };
+            while let Some(turn) = stop.run_until_cancelled(turns.acquire()).await {
+                let result = seeding.clone().run(stop.clone()).await;
+                drop(turn);
+                let Some(cause) = result.err().filter(|_| !stop.is_cancelled()) else { break };
+                report(Some(StartError::Restore { of: of.clone(), cause: Box::new(cause) }));
                 stop.run_until_cancelled(sleep(RETRY_PAUSE)).await;
             }
+            report(None);
             Work::Seeded
         });
         false

@@ -8,15 +8,6 @@ use super::NodeOptions;
 use super::error::{GroupName, StartError};
 use crate::{raft, runtime};
 
-/// A little more than the reserve of the data directory. Once that is released, it looks like free space, but the existing
-/// logs need it for elections, acks and deletions.
-const NEW_LOG_FREE_BYTES_MIN: u64 = 5 << 20;
-
-/// Returns whether the disk has room for new partitions. Blocks.
-pub(super) fn has_room_for_new_logs(data: &DataDir) -> bool {
-    !data.space().is_ok_and(|space| space.free_bytes < NEW_LOG_FREE_BYTES_MIN)
-}
-
 /// Opens the data directory, and lists its logs before anything is changed.
 pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Vec<LogKey>), StartError> {
     let (disk, path, sync_filesystem) = (Arc::clone(&options.disk), options.data_dir.clone(), options.sync_filesystem);
@@ -48,7 +39,7 @@ pub(super) async fn open_log(
     let data = Arc::clone(data);
     on_disk(move || {
         let is_new_partition = of != GroupName::Metadata && data.votes().get(key).is_none();
-        if is_new_partition && !has_room_for_new_logs(&data) {
+        if is_new_partition && !data.has_room_for_new_logs() {
             return Err(StartError::NoRoom(of));
         }
         let opened = raft::open_log(&data, key, &options, &of.to_string(), has_peers);

@@ -91,6 +91,8 @@ pub(super) struct PartitionsSpec {
     pub(super) groups: Config,
     pub(super) transactions: Transactions,
     pub(super) tier: Option<highwater_tier::Tier>,
+    /// The free space that records have to leave.
+    pub(super) floor_bytes: u64,
 }
 
 /// The partitions of this node, which follow the image.

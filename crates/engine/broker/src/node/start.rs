@@ -167,6 +167,7 @@ impl Node {
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),
             groups: options.groups,
+            floor_bytes: router.disk_gate().floor_bytes(),
             tier: options.tier.clone(),
             transactions: transactions.clone(),
         });

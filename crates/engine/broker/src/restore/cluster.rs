@@ -81,6 +81,9 @@ impl RestoreOptions {
         // The old cluster keeps its bucket unless the restore can succeed.
         self.plan().await?;
         let (data, bucket) = (self.check_new(self.open_data(DataDirOptions::default())?)?, self.tier.bucket());
+        if !data.has_room_for_new_logs() {
+            return Err(RestoreError::FullDirectory(self.data_dir.clone()));
+        }
         let (cluster, uuid) = (ClusterId::new(self.clock.unique_id()), NodeUuid::new(self.clock.unique_id()));
         // An interrupted restore may have written one.
         let identity = data.identity().unwrap_or(Identity { cluster, node: NodeId::new(1), uuid });

@@ -36,6 +36,15 @@ pub enum RestoreError {
     /// The partitions do not fit on the new nodes.
     #[error("each node would hold {0} replicas: add nodes, or raise limits.replicas")]
     TooManyReplicas(usize),
+    /// A running node tries again until there is space.
+    #[error("the disk is full: free space, or delete topics")]
+    NoRoom,
+    /// The same, for the bytes of a compacted partition.
+    #[error("its {0} bytes would leave less free space than data.free_bytes_min: free space, or delete topics")]
+    TooLarge(u64),
+    /// The disk of the first node has no room for any partition.
+    #[error("the disk of {} is full, and the bucket was not changed: free space, and restore again", .0.display())]
+    FullDirectory(PathBuf),
     /// The controller refused the topic, or did not answer.
     #[error(transparent)]
     Controller(#[from] ControllerError),

@@ -13,8 +13,8 @@ use highwater_tier::{Catalog, Tier, TierError, sealed, topic_prefix};
 use highwater_types::{EntryId, NodeId, Offset, OffsetRange, PartitionId, Timestamp, TopicPartition, message};
 use tokio_util::sync::CancellationToken;
 
-use super::Result;
 use super::copies::{FORMAT, FORMAT_WITH_RECORDS, get_sealed};
+use super::{RestoreError, Result};
 use crate::raft::{offline, seed};
 use crate::recover::gaps;
 use crate::runtime::blocking;
@@ -50,13 +50,11 @@ impl Seed {
 
     /// Writes the log of one of the first voters, for a seed without records. Blocks.
     pub(super) fn write(self, data: &DataDir, key: LogKey, term: u64, node: NodeId, voters: &[NodeId]) -> Result<()> {
+        discard(data, key)?;
         self.finish(self.begin(data, key, term, voters)?, data, node)
     }
 
     fn begin(&self, data: &DataDir, key: LogKey, term: u64, voters: &[NodeId]) -> Result<SeededLog> {
-        if data.has_log(key)? {
-            data.delete_log(key)?;
-        }
         let ((log, _), last) = (data.open_log(key, LogOptions::default())?, EntryId::new(term, self.index));
         seed::begin_after(&log, last, self.copied.start().unwrap_or(self.end), voters, self.state.clone())?;
         Ok(SeededLog { log, last, time: self.made })
@@ -98,6 +96,8 @@ pub(crate) struct Seeding {
     pub(crate) origin: Arc<Origin>,
     pub(crate) key: LogKey,
     pub(crate) node: NodeId,
+    /// The free space that records have to leave.
+    pub(crate) floor_bytes: u64,
 }
 
 impl Seeding {
@@ -117,24 +117,58 @@ impl Seeding {
 
     /// Writes the log. `stop` ends a wait for the bucket, and never a step on the disk.
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<()> {
+        let written = self.clone().write(stop).await;
+        if matches!(written, Err(RestoreError::NoRoom | RestoreError::TooLarge(_))) {
+            on_disk(move || discard(&self.data, self.key)).await?;
+        }
+        written
+    }
+
+    /// Checks that the next bytes of a seed's records leave room for the other partitions. Blocks.
+    fn check_room(&self, seed: &Seed, bytes: u64) -> Result<()> {
+        if bytes > 0 && self.data.space().is_ok_and(|space| space.free_bytes.saturating_sub(self.floor_bytes) < bytes) {
+            return Err(RestoreError::TooLarge(seed.copied.bytes()));
+        }
+        if self.data.has_room_for_new_logs() { Ok(()) } else { Err(RestoreError::NoRoom) }
+    }
+
+    /// Blocks.
+    fn begin(&self, seed: &Seed) -> Result<SeededLog> {
+        discard(&self.data, self.key)?;
+        self.check_room(seed, seed.copied.bytes())?;
+        seed.begin(&self.data, self.key, self.origin.term, self.voters())
+    }
+
+    async fn write(self, stop: CancellationToken) -> Result<()> {
         let (tier, partition) = (self.tier.clone().ok_or(TierError::NoBucket)?, self.partition());
         let key = object_key(&self.origin, partition);
         let seed =
             stop.run_until_cancelled(get_sealed::<Seed>(tier.bucket(), &key)).await.ok_or(TierError::Stopped)??;
         let (seed, this) = (Arc::new(seed), self.clone());
         let begun = Arc::clone(&seed);
-        let mut log = on_disk(move || begun.begin(&this.data, this.key, this.origin.term, this.voters())).await?;
+        let mut log = on_disk(move || this.begin(&begun)).await?;
         let folder = tier.folder(TopicPartition { topic: self.origin.home, partition }).of_copy();
         let mut left = OffsetRange::new(seed.copied.start().unwrap_or(seed.end), seed.end);
         while !left.is_empty() {
             let read = stop.run_until_cancelled(folder.read(&seed.copied, left, READ_BYTES)).await;
             let batches = read.ok_or(TierError::Stopped)??;
             left.start = batches.last().ok_or(TierError::NotListed(left.start))?.header.next_offset();
+            let bytes = batches.iter().map(|stored| stored.batch.len() as u64).sum();
             let batches = batches.into_iter().map(|stored| (stored.batch, Some(stored.header.base_offset)));
-            log = on_disk(move || log.append(batches).map(|()| log)).await?;
+            let (this, seed) = (self.clone(), Arc::clone(&seed));
+            log =
+                on_disk(move || this.check_room(&seed, bytes).and_then(|()| log.append(batches)).map(|()| log)).await?;
         }
         on_disk(move || seed.finish(log, &self.data, self.node)).await
     }
+}
+
+/// Deletes what an earlier attempt has written. Blocks.
+fn discard(data: &DataDir, key: LogKey) -> Result<()> {
+    if data.has_log(key)? {
+        data.delete_log(key)?;
+    }
+    Ok(())
 }
 
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {

@@ -16,7 +16,7 @@ impl NodeProblem {
     pub(crate) const BUCKET_FAILING: Self = Self {
         kind: "bucket-failing",
         severity: Severity::Critical,
-        advice: "correct this before the disks fill up: records stay there until they are uploaded, and the node retries",
+        advice: "correct the cause; the node retries, and records stay on the disks until they are uploaded",
     };
     pub(crate) const BUCKET_SLOW: Self = Self {
         kind: "bucket-slow",

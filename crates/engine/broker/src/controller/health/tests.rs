@@ -113,6 +113,17 @@ fn groups_without_a_leader_are_named() {
 }
 
 #[test]
+fn full_disks_explain_a_missing_leader_if_they_leave_no_majority() {
+    let mut reports = reports();
+    reports.values_mut().for_each(|report| report.replicas.as_mut().unwrap().truncate(1));
+    for (full, ending) in [(1, "has no leader"), (3, "has no leader: the disk is full on its nodes [1,3]")] {
+        reports.get_mut(&node(full)).unwrap().disk.as_mut().unwrap().is_full = true;
+        let found = problems(&image(), &reports, &MoveAges::new(), None);
+        assert!(found.iter().any(|problem| problem.text.ends_with(ending)), "{found:?}");
+    }
+}
+
+#[test]
 fn a_majority_that_lags_is_critical() {
     let (image, mut reports) = (image(), reports());
     let led = &mut reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[1];

@@ -14,7 +14,6 @@ use highwater_types::{EntryId, NodeId, TopicPartition};
 use super::{CONCURRENT_MAX, Partitions, Running};
 use crate::coordinator::{Coordinator, CoordinatorSpec};
 use crate::node::desired_partitions::{Bootstrap, DesiredPartition};
-use crate::node::disk::has_room_for_new_logs;
 use crate::node::error::{GroupName, StartError};
 use crate::node::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
 use crate::node::{open_log, replica_generation};
@@ -76,7 +75,7 @@ impl Partitions {
         if !new.is_empty() {
             let (data, first, now) =
                 (Arc::clone(&self.spec.data), seed::first_entry(&[self.spec.node]), self.spec.clock.now());
-            match blocking(move || has_room_for_new_logs(&data).then(|| data.create_logs(new, &first, now))).await {
+            match blocking(move || data.has_room_for_new_logs().then(|| data.create_logs(new, &first, now))).await {
                 Ok(Some(Ok(created))) => logs.extend(created.into_iter().map(|log| (log.key(), log))),
                 // The disk may have room for some of them, and each of the others reports its own error.
                 failed => tracing::debug!(?failed, "new logs are created one by one"),
@@ -97,7 +96,7 @@ impl Partitions {
         replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
         if let Some(origin) = desired.topic.origin.clone() {
             let (data, tier, node) = (Arc::clone(&self.spec.data), self.tier().cloned(), self.spec.node);
-            let seeding = Seeding { data, tier, origin, key, node };
+            let seeding = Seeding { data, tier, origin, key, node, floor_bytes: self.spec.floor_bytes };
             if !self.bucket_waits.seed(seeding, name.clone(), self.spec.failures.upkeep.clone()) {
                 return Ok(());
             }

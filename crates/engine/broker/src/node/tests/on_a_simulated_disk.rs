@@ -6,7 +6,7 @@ use super::*;
 
 const MIB: u64 = 1 << 20;
 
-fn sim_options(disk: &SimDisk) -> NodeOptions {
+pub(super) fn sim_options(disk: &SimDisk) -> NodeOptions {
     let mut options = NodeOptions::new("/data", "127.0.0.1:7400");
     options.disk = Arc::new(disk.clone());
     options.free_bytes_min = Some(0);

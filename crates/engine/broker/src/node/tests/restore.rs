@@ -4,8 +4,10 @@ use highwater_bucket::object_store::limit::LimitStore;
 use highwater_bucket::object_store::memory::InMemory;
 use highwater_bucket::object_store::{GetResult, ObjectStoreExt};
 use highwater_bucket::{Bucket, BucketOptions};
+use highwater_storage::disk::sim::SimDisk;
 use highwater_tier::Tier;
 
+use super::on_a_simulated_disk::sim_options;
 use super::*;
 use crate::restore::{RestoreError, RestoreOptions, SKIPPED_OFFSETS};
 
@@ -66,6 +68,61 @@ async fn a_deleted_topic_comes_back_with_records_that_were_not_due_and_goes_afte
     node.controller().delete_topic(name("back")).await.unwrap();
     until(async || node.router().image().remains().len() == 0).await;
     assert_eq!(tier.bucket().list("topics").await.unwrap(), Vec::<String>::new());
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_restored_partition_leaves_the_reserve_alone_and_waits_for_space() {
+    let (disk, tier) = (SimDisk::new(1), tier(&Arc::default(), DAY, DAY));
+    let node = Node::start(NodeOptions { tier: Some(tier.clone()), ..sim_options(&disk) }).await.unwrap();
+    until(async || tier.bucket().check_writable().await.is_ok()).await;
+    create(&node, tiered("orders")).await;
+    send(&node, "orders", b"old").await;
+    node.controller().delete_topic(name("orders")).await.unwrap();
+    until(async || node.data.logs().unwrap().len() == 1).await;
+    disk.fill();
+    let deleted = node.deleted_topics(Clock::system());
+    deleted.restore(&deleted.list().remove(0).0, name("orders"), false).await.unwrap();
+    until(async || tier.bucket().failures().concat().contains("the disk is full: free space")).await;
+    assert_eq!(node.data.logs().unwrap().len(), 1, "that of the metadata");
+    disk.set_capacity(None);
+    assert_eq!(send(&node, "orders", b"new").await, 1 + SKIPPED_OFFSETS);
+    drop(deleted);
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_restore_that_does_not_fit_takes_neither_the_bucket_nor_the_space_of_other_topics() {
+    let (dir, store, disk) = (TempDir::new().unwrap(), Arc::default(), SimDisk::new(1));
+    let bucket = || tier(&store, DAY, DAY);
+    let node = start(&dir, &bucket()).await;
+    create(&node, topic("other", 1)).await;
+    create(&node, with(topic("state", 1), "cleanup.policy=compact")).await;
+    for key in 0..16 {
+        set(&node, "state", &key.to_string(), Some(&"x".repeat(1_000_000))).await;
+    }
+    let owner = node.identity().cluster;
+    node.shutdown().await.unwrap();
+
+    let options = NodeOptions { free_bytes_min: Some(16 << 20), ..sim_options(&disk) };
+    let restore = RestoreOptions {
+        disk: options.disk.clone(),
+        data_dir: options.data_dir.clone(),
+        ..restore_into(&dir, bucket())
+    };
+    disk.set_capacity(Some(4 << 20));
+    assert!(matches!(restore.restore().await, Err(RestoreError::FullDirectory(_))));
+    assert_eq!(bucket().bucket().owner().await.unwrap(), Some(owner));
+
+    disk.set_capacity(Some(32 << 20));
+    restore.restore().await.unwrap();
+    let tier = bucket();
+    let node = Node::start(NodeOptions { tier: Some(tier.clone()), ..options }).await.unwrap();
+    until(async || tier.bucket().failures().concat().contains("would leave less free space")).await;
+    send(&node, "other", b"tea").await;
+    assert!(node.data.space().unwrap().free_bytes >= 16 << 20);
+    node.controller().delete_topic(name("state")).await.unwrap();
+    until(async || tier.bucket().failures().is_empty()).await;
     node.shutdown().await.unwrap();
 }
 
