@@ -21,6 +21,7 @@ mod standby;
 mod status;
 mod survey;
 mod translate;
+mod uptime;
 mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};

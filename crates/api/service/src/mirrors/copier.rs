@@ -8,6 +8,7 @@
 
 mod fetching;
 mod partition;
+mod progress;
 mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +24,9 @@ use highwater_types::TopicPartition;
 use tokio::time::{Instant, sleep_until};
 
 use self::fetching::Lane;
-pub(super) use self::partition::Progress;
 use self::partition::{Part, Step};
+pub(super) use self::progress::Progress;
+use super::uptime::Uptime;
 use super::{Board, Layout, SourceError, SourceResult};
 use crate::{Service, locked};
 
@@ -120,7 +122,7 @@ impl Copier {
 
     /// Lets a partition begin again at the end of its log, after a pause.
     fn set_back(&mut self, key: Key, error: SourceError) {
-        let (now, time) = (self.now(), self.service.clock.now());
+        let (now, time) = (self.now(), Uptime::now(&self.service.clock));
         let Some(part) = self.part(key) else { return };
         let is_passing =
             matches!(error.kind, super::Trouble::Moved | super::Trouble::Unreachable | super::Trouble::OutOfRange);
@@ -174,7 +176,7 @@ impl Copier {
                 own += u64::from(copy.stage.copies());
                 let mut part = before.remove(&id).filter(|part| part.term == led.term).unwrap_or_else(|| {
                     self.counter += 1;
-                    board.partitions.insert(id, Progress::new(led.term));
+                    board.partitions.insert(id, Progress::new(led.term, self.mirror.is_standby));
                     Part::new(handle, led.term, topic, self.counter, now)
                 });
                 part.update(topic);
@@ -213,7 +215,7 @@ impl Copier {
     fn route(&mut self, layout: SourceResult<Layout>) {
         let is_refused = layout.as_ref().is_err_and(|error| error.kind != super::Trouble::Unreachable);
         self.layout_from = Some(self.now() + if is_refused { LONG_PAUSE } else { RETRY_PAUSE });
-        let (mut board, now, time) = (locked(&self.board), self.now(), self.service.clock.now());
+        let (mut board, now, time) = (locked(&self.board), self.now(), Uptime::now(&self.service.clock));
         for (id, part) in self.parts.iter_mut().filter(|(_, part)| part.route.is_none() && part.stage.copies()) {
             let source_id = part.topic.mirrored.as_ref().and_then(|copy| copy.source_id);
             let layout = layout.as_ref().map_err(Clone::clone);

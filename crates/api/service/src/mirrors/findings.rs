@@ -6,9 +6,10 @@ use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{Mirror, Stage};
 use highwater_notation::text::{count, rounded_duration};
 use highwater_proto::v1;
-use highwater_types::{Timestamp, TopicId};
+use highwater_types::TopicId;
 
 use super::status::lag_records;
+use super::uptime::Uptime;
 use super::{Board, Trouble};
 use crate::Service;
 
@@ -55,8 +56,8 @@ fn problem(mirror: &Mirror, text: &str, advice: impl Into<String>) -> v1::Proble
 }
 
 /// Returns the problems that only this node knows.
-pub(super) fn of_node(board: &Board, image: &MetadataImage, mirror: &Mirror, now: Timestamp) -> Vec<v1::Problem> {
-    let is_due = |since: &Timestamp, kind| match kind {
+pub(super) fn of_node(board: &Board, image: &MetadataImage, mirror: &Mirror, now: Uptime) -> Vec<v1::Problem> {
+    let is_due = |since: &Uptime, kind| match kind {
         Trouble::Login => true,
         Trouble::Throttled => now.ms_since(*since) >= THROTTLED_MS,
         _ => now.ms_since(*since) >= TROUBLE_MS,

@@ -13,12 +13,13 @@ use std::time::Duration;
 use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{Mirror, MirrorCommand, Phase, Stage};
 use highwater_proto::v1;
-use highwater_types::{LogIndex, Offset, Timestamp, TopicName};
+use highwater_types::{LogIndex, Offset, TopicName};
 use tokio::time::{Instant, sleep};
 
 use self::positions::Positions;
 pub(super) use self::promotion::open_topics;
 use super::survey::{KnownSettings, Survey};
+use super::uptime::Uptime;
 use super::{Bound, SourceError, SourceResult};
 use crate::{Service, locked};
 
@@ -35,9 +36,9 @@ type Ends = BTreeMap<TopicName, Vec<SourceResult<Offset>>>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Report {
     /// The last failure, and the time of the first one since a success.
-    pub(super) trouble: Option<(Timestamp, SourceError)>,
+    pub(super) trouble: Option<(Uptime, SourceError)>,
     /// The time at which the last complete round began.
-    pub(super) complete_at: Option<Timestamp>,
+    pub(super) complete_at: Option<Uptime>,
     pub(super) omissions: Vec<v1::MirrorOmission>,
     pub(super) groups: Vec<GroupReport>,
     /// The groups that have members here while their positions at the source change.
@@ -51,11 +52,11 @@ pub(super) struct Report {
 pub(super) struct GroupReport {
     name: String,
     state: &'static str,
-    copied_at: Option<Timestamp>,
+    copied_at: Option<Uptime>,
 }
 
 impl GroupReport {
-    pub(super) fn at(&self, now: Timestamp) -> v1::MirroredGroup {
+    pub(super) fn at(&self, now: Uptime) -> v1::MirroredGroup {
         let age_ms = self.copied_at.map(|at| now.ms_since(at));
         v1::MirroredGroup { name: self.name.clone(), state: self.state.to_owned(), age_ms }
     }
@@ -89,7 +90,7 @@ struct Follower {
     defined: Option<[Option<LogIndex>; 2]>,
     positions: Positions,
     /// The ends at the source in the last round of a promotion, and since when it has had them.
-    quiet: Option<(Ends, Timestamp)>,
+    quiet: Option<(Ends, Uptime)>,
 }
 
 pub(super) async fn run(service: &Service, name: &str) {
@@ -98,7 +99,7 @@ pub(super) async fn run(service: &Service, name: &str) {
         let (began, image) = (service.clock.instant(), service.router.image());
         match image.mirror(name).filter(|_| service.is_controller()) {
             Some(mirror) => {
-                let began_at = service.clock.now();
+                let began_at = Uptime::now(&service.clock);
                 let result = Box::pin(follower.round(service, &image, mirror)).await;
                 let report = &mut follower.report;
                 report.complete_at =
@@ -152,7 +153,7 @@ impl Follower {
         self.report.omissions.extend(self.omitted_rules.iter().cloned());
         let status = service.mirror_status(&mirror.name).await?;
         let positions = Box::pin(self.positions.follow(service, &survey, &status, is_promoting)).await;
-        (self.report.groups, self.report.split_groups) = self.positions.groups(service.clock.now());
+        (self.report.groups, self.report.split_groups) = self.positions.groups(Uptime::now(&service.clock));
         let result = topics.and(rules).and(positions);
         match is_promoting {
             true => self.promote(service, &survey, &status, result).await,

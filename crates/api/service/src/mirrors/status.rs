@@ -9,6 +9,7 @@ use highwater_proto::{methods, v1};
 use highwater_types::{FeatureLevel, Offset, TopicPartition};
 
 use super::findings;
+use super::uptime::Uptime;
 use crate::{ApiError, Result, Service, locked};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,7 +51,7 @@ impl Service {
     }
 
     pub(super) fn local_status(&self, image: &MetadataImage, mirror: &Mirror) -> v1::Mirror {
-        let (board, now) = (self.mirrors.board(&mirror.name), self.clock.now());
+        let (board, now) = (self.mirrors.board(&mirror.name), Uptime::now(&self.clock));
         let board = locked(&board);
         let partition = |topic: &Topic, copy: &Mirrored, id: TopicPartition| {
             let (number, progress) = (id.partition.get(), board.partitions.get(&id));

@@ -6,13 +6,14 @@ use std::time::Duration;
 use highwater_broker::partition::PartitionHandle;
 use highwater_metadata::mirror::MirrorCommand;
 use highwater_runtime::blocking;
-use highwater_types::{Offset, Timestamp};
+use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::partition::{Step, store};
 use super::{Copier, Key, TICK};
 use crate::mirrors::link::Link;
 use crate::mirrors::translate::{Cursor, Rules, Stop, Translated, translate};
+use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{Bound, FetchLimits, Fetched, Place, SourceError, SourceResult, Trouble};
 use crate::{ApiError, Service};
 
@@ -148,7 +149,7 @@ impl Copier {
         }
     }
 
-    fn take(&mut self, address: &str, key: Key, at: Timestamp, result: Result<Brought, Setback>) {
+    fn take(&mut self, address: &str, key: Key, at: Uptime, result: Result<Brought, Setback>) {
         let Some(part) = self.part(key) else { return };
         match result {
             _ if !part.stage.copies() => part.step = Step::Unprepared,
@@ -173,7 +174,7 @@ impl Copier {
         self.start(reported, move |copier, _| copier.set_back(key, Trouble::Invalid.with(reason)));
     }
 
-    fn start_store(&mut self, address: String, key: Key, fetched_at: Timestamp, brought: Brought) {
+    fn start_store(&mut self, address: String, key: Key, fetched_at: Uptime, brought: Brought) {
         let Brought { at, translated: Translated { batches, cursor, has_removed }, log_start, source_end } = brought;
         let may_lack_tombstones = has_removed && at > Offset::ZERO && self.is_too_late_for_tombstones(key, fetched_at);
         let (is_standby, served) = (self.mirror.is_standby, self.counter + 1);
@@ -220,13 +221,18 @@ impl Copier {
 
     /// Returns whether the source can have removed a tombstone whose earlier record is in the copy. That tombstone was
     /// written after the copy was last complete, and has outlived that record at the source for its whole time.
-    fn is_too_late_for_tombstones(&mut self, key: Key, now: Timestamp) -> bool {
+    fn is_too_late_for_tombstones(&mut self, key: Key, fetched_at: Uptime) -> bool {
+        let clock = self.service.clock.clone();
         let complete_at = crate::locked(&self.board).partitions.get(&key.0).and_then(|progress| progress.records_at);
         self.part(key).is_some_and(|part| {
-            let since = complete_at.unwrap_or_default().max(part.topic.created_at);
+            let since = complete_at.max(Uptime::of_past(part.topic.created_at, &clock));
             let is_news =
-                part.topic.mirrored.as_ref().is_some_and(|it| !it.may_lack_tombstones && now >= it.skips_until);
-            is_news && part.terms.tombstone_ms.is_some_and(|kept_ms| now.ms_since(since) >= kept_ms)
+                part.topic.mirrored.as_ref().is_some_and(|it| !it.may_lack_tombstones && clock.now() >= it.skips_until);
+            is_news
+                && part
+                    .terms
+                    .tombstone_ms
+                    .is_some_and(|kept_ms| since.is_none_or(|since| fetched_at.ms_since(since) >= kept_ms))
         })
     }
 }
@@ -246,10 +252,11 @@ async fn fetch(
     address: String,
     wanted: Vec<Wanted>,
     limits: FetchLimits,
-) -> (usize, Timestamp, Vec<(Key, Result<Brought, Setback>)>) {
+) -> (usize, Uptime, Vec<(Key, Result<Brought, Setback>)>) {
     let (keys, from): (Vec<_>, Vec<_>) = wanted.iter().map(|it| (it.key, (it.place.clone(), it.cursor.from))).unzip();
     let answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await;
-    let (mut answers, now) = (answer.unwrap_or_else(|error| vec![Err(error); keys.len()]), service.clock.now());
+    let (mut answers, now) = (answer.unwrap_or_else(|error| vec![Err(error); keys.len()]), Uptime::now(&service.clock));
+    let date = service.clock.now();
     answers.resize(keys.len(), Err(SourceError::lacking()));
     // A source that has lost exactly the last record of the copy accepts its offset.
     for (answer, wanted) in answers.iter_mut().zip(&wanted) {
@@ -267,7 +274,7 @@ async fn fetch(
         let result = |(wanted, answer): (Wanted, SourceResult<Fetched>)| match (answer, wanted) {
             (Ok(fetched), Wanted { cursor, rules, .. }) => {
                 let (at, log_start, source_end) = (cursor.next, fetched.log_start, Some(fetched.high_watermark));
-                let translated = translate(cursor, &fetched, rules, now).map_err(Setback::Final)?;
+                let translated = translate(cursor, &fetched, rules, date).map_err(Setback::Final)?;
                 Ok(Brought { at, translated, log_start, source_end })
             }
             (Err(error), wanted) if error.kind == Trouble::Throttled => {

@@ -7,12 +7,13 @@ use highwater_groups::queue::QueuesImage;
 use highwater_metadata::Topic;
 use highwater_metadata::mirror::{CopyEnd, Stage};
 use highwater_types::batch::ValidBatch;
-use highwater_types::{Offset, OffsetRange, Term, Timestamp, TopicPartition};
+use highwater_types::{Offset, OffsetRange, Term, TopicPartition};
 use tokio::time::Instant;
 
 use super::Copier;
 use crate::mirrors::translate::{Cursor, Rules};
-use crate::mirrors::{Place, SourceError, SourceResult, Trouble};
+use crate::mirrors::uptime::Uptime;
+use crate::mirrors::{Place, SourceResult, Trouble};
 use crate::{ApiError, Budget, Service};
 
 pub(super) struct Part {
@@ -60,61 +61,6 @@ pub(super) struct Terms {
     pub(super) follows_start: bool,
     /// For how long the source keeps tombstones, if it compacts.
     pub(super) tombstone_ms: Option<u64>,
-}
-
-/// What a leader reports about a partition.
-#[derive(Clone, Debug, Default)]
-pub(in crate::mirrors) struct Progress {
-    pub(in crate::mirrors) term: Term,
-    pub(in crate::mirrors) copied: Option<Offset>,
-    pub(in crate::mirrors) source_end: Option<Offset>,
-    /// All records that the source had at this time are here.
-    pub(super) records_at: Option<Timestamp>,
-    /// The same for the state of a standby's queues.
-    pub(super) queues_at: Option<Timestamp>,
-    /// An end of the source that is not reached yet, and when the source had it.
-    aim: Option<(Offset, Timestamp)>,
-    /// The last failure, and the time of the first one since a success.
-    pub(in crate::mirrors) trouble: Option<(Timestamp, SourceError)>,
-    /// The same for a standby's queues, which can fail while the records are copied.
-    queues_trouble: Option<(Timestamp, SourceError)>,
-    pub(in crate::mirrors) end: Option<CopyEnd>,
-}
-
-impl Progress {
-    pub(super) fn new(term: Term) -> Self {
-        Self { term, ..Self::default() }
-    }
-
-    pub(in crate::mirrors) fn lag_ms(&self, now: Timestamp) -> Option<u64> {
-        Some(now.ms_since(
-            self.queues_at.map_or(self.records_at?, |queues_at| self.records_at.unwrap_or(queues_at).min(queues_at)),
-        ))
-    }
-
-    pub(super) fn fail(&mut self, now: Timestamp, error: SourceError) {
-        self.trouble = Some((self.trouble.as_ref().map_or(now, |(since, _)| *since), error));
-    }
-
-    pub(super) fn note_queues(&mut self, now: Timestamp, failure: Option<SourceError>) {
-        let since = self.queues_trouble.as_ref().map_or(now, |(since, _)| *since);
-        self.queues_trouble = failure.map(|error| (since, error));
-    }
-
-    pub(in crate::mirrors) fn troubles(&self) -> impl Iterator<Item = &(Timestamp, SourceError)> {
-        self.trouble.iter().chain(self.queues_trouble.iter().filter(|_| self.end.is_none()))
-    }
-
-    /// Notes that the copy has reached an offset, and that the source had an end at some time.
-    pub(super) fn advance(&mut self, copied: Offset, source_end: Offset, at: Timestamp) {
-        // A batch that could not be stored fails again, although the fetch before it succeeds.
-        let is_stuck = self.copied == Some(copied) && copied < source_end;
-        self.trouble.take_if(|(_, error)| !is_stuck || error.kind != Trouble::Local);
-        (self.copied, self.source_end) = (Some(copied), Some(source_end));
-        let reached = self.aim.take_if(|(aim, _)| copied >= *aim).map(|(_, since)| since);
-        self.records_at = self.records_at.max(if copied >= source_end { Some(at) } else { reached });
-        self.aim = self.aim.or((copied < source_end).then_some((source_end, at)));
-    }
 }
 
 impl Part {
@@ -186,6 +132,7 @@ impl Copier {
         }
         part.step = Step::Busy;
         let (is_standby, is_compacted) = (self.mirror.is_standby, part.topic.settings.is_compacted());
+        let is_promoting = part.stage == Stage::Promoting;
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
                 handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
@@ -198,13 +145,11 @@ impl Copier {
         self.start(prepared, move |copier, cursor: SourceResult<Cursor>| match cursor {
             Ok(cursor) if copier.part(key).is_some() => {
                 // Until the source answers, the last record is all that tells how current the copy is.
-                let known_at =
-                    cursor.check.as_ref().map_or(created_at, |last| last.timestamp.min(copier.service.clock.now()));
-                copier.note(id, |progress| {
-                    progress.copied = Some(cursor.next);
-                    progress.records_at.get_or_insert(known_at);
-                    progress.queues_at = progress.queues_at.or(is_standby.then_some(known_at));
-                });
+                let past = |date| Uptime::of_past(date, &copier.service.clock);
+                let records_at = cursor.check.as_ref().and_then(|last| past(last.timestamp)).or(past(created_at));
+                // A promotion must not take that for a reading of the queues.
+                let queues_at = records_at.filter(|_| !is_promoting);
+                copier.note(id, |progress| progress.begin(cursor.next, records_at, queues_at));
                 copier.part(key).into_iter().for_each(|part| part.step = Step::Idle(Box::new(cursor.clone())));
             }
             Ok(_) => {}

@@ -5,12 +5,13 @@ use std::time::Duration;
 use highwater_groups::queue::QueuesImage;
 use highwater_metadata::mirror::Stage;
 use highwater_runtime::blocking;
-use highwater_types::{Offset, Timestamp};
+use highwater_types::Offset;
 
 use super::partition::Step;
 use super::{Copier, Key};
 use crate::ApiError;
 use crate::mirrors::standby::{self, KnownQueues, QueueState};
+use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{SourceResult, Trouble};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -43,7 +44,7 @@ impl Copier {
             let Some(lane) = self.lanes.get_mut(&address).filter(|_| !keys.is_empty()) else { continue };
             lane.is_polling = true;
             let (link, asked_at, leader) =
-                (self.service.mirrors.link(&self.mirror), self.service.clock.now(), address.clone());
+                (self.service.mirrors.link(&self.mirror), Uptime::now(&self.service.clock), address.clone());
             self.start(async move { standby::queues(&link, &leader, known).await }, move |copier, states| {
                 copier.lanes.get_mut(&address).into_iter().for_each(|lane| lane.is_polling = false);
                 // A failure shows in the lag, and the follower of the mirror names its cause.
@@ -54,7 +55,7 @@ impl Copier {
         }
     }
 
-    fn adopt(&mut self, key: Key, state: QueueState, asked_at: Timestamp) {
+    fn adopt(&mut self, key: Key, state: QueueState, asked_at: Uptime) {
         let now = self.now();
         let Some(part) = self.part(key).filter(|it| it.stage.copies()) else { return };
         let bytes = state.image.as_ref().map_or(0, bytes::Bytes::len);
@@ -94,7 +95,7 @@ impl Copier {
             Ok(is_complete.then_some(state.revision))
         };
         self.start(adopted, move |copier, revision: SourceResult<Option<u64>>| {
-            let now = copier.service.clock.now();
+            let now = Uptime::now(&copier.service.clock);
             let Some(part) = copier.part(key) else { return };
             (part.is_adopting, part.revision) = (false, revision.clone().ok().flatten());
             copier.note(key.0, |progress| {

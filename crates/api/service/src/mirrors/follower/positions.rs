@@ -10,11 +10,12 @@ use futures_util::future::join_all;
 use highwater_metadata::Topic;
 use highwater_metadata::mirror::Stage;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Timestamp, TopicName};
+use highwater_types::{ErrorCode, TopicName};
 
 use super::GroupReport;
 use crate::Service;
 use crate::mirrors::survey::{Selection, Survey, is_name};
+use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{Position, SourceResult, Trouble};
 
 /// An unchanged position is checked again after this time, because it expires here while its group has no members.
@@ -34,14 +35,14 @@ pub(super) struct Positions(BTreeMap<String, Group>);
 #[derive(Default)]
 struct Group {
     seen: BTreeMap<Partition, Seen>,
-    checked_at: Option<Timestamp>,
+    checked_at: Option<Uptime>,
     /// The positions that the source had at this time are copied.
-    copied_at: Option<Timestamp>,
+    copied_at: Option<Uptime>,
     has_moved: bool,
     /// When its position at the source last changed although it had members here.
-    split_at: Option<Timestamp>,
+    split_at: Option<Uptime>,
     /// When its position in each topic last changed at the source.
-    read_at: BTreeMap<String, Timestamp>,
+    read_at: BTreeMap<String, Uptime>,
 }
 
 /// A position as the last round has left it.
@@ -74,7 +75,7 @@ impl Positions {
         for topic in &status.topics {
             ends.extend(topic.partitions.iter().map(|it| ((topic.name.clone(), it.partition), it.copied)));
         }
-        let began = service.clock.now();
+        let began = Uptime::now(&service.clock);
         let groups = self.read_all(service, survey, is_final).await?;
         // A source leaves out the positions in a topic that the login may no longer describe.
         let listed_topics = groups.iter().flatten().flat_map(|(_, positions)| positions).map(|it| it.topic.as_str());
@@ -131,14 +132,14 @@ impl Positions {
     }
 
     /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
-    pub(super) fn last_reader(&self, now: Timestamp, topics: &[&Arc<Topic>]) -> Option<&String> {
-        let is_recent = |at: &Timestamp| *at <= now && now.ms_since(*at) < READING_MS;
+    pub(super) fn last_reader(&self, now: Uptime, topics: &[&Arc<Topic>]) -> Option<&String> {
+        let is_recent = |at: &Uptime| *at <= now && now.ms_since(*at) < READING_MS;
         let reads = |group: &Group| topics.iter().any(|it| group.read_at.get(it.name.as_str()).is_some_and(is_recent));
         self.0.iter().find(|(_, group)| reads(group)).map(|(name, _)| name)
     }
 
     /// Returns the state of each group, and the groups that read on both sides.
-    pub(super) fn groups(&self, now: Timestamp) -> (Vec<GroupReport>, Vec<String>) {
+    pub(super) fn groups(&self, now: Uptime) -> (Vec<GroupReport>, Vec<String>) {
         let known = self.0.iter().filter(|(_, group)| !group.seen.is_empty());
         let state = |group: &Group| match group.seen.values().all(|it| it.written == Some(it.source)) {
             _ if group.has_moved => "moved",
@@ -253,7 +254,7 @@ impl Group {
         let key = |it: &Position| (it.topic.clone(), it.partition);
         let target = |it: &Position| Some(ends.get(&key(it)).copied()??.min(it.offset.get()));
         positions.retain(|it| ends.contains_key(&key(it)) && is_copied(service, survey, &it.topic));
-        let now = service.clock.now();
+        let now = Uptime::now(&service.clock);
         let is_settled = |it: &Position| {
             self.seen.get(&key(it)).is_some_and(|seen| {
                 seen.source == it.offset.get() && seen.written.is_none_or(|written| Some(written) == target(it))

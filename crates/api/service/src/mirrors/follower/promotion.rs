@@ -10,6 +10,7 @@ use highwater_types::{Offset, TopicName};
 use super::{Ends, Follower};
 use crate::Service;
 use crate::mirrors::survey::{Selection, Survey, is_name};
+use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{SourceResult, findings};
 
 const OPEN_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,7 +35,7 @@ impl Follower {
             .iter()
             .filter_map(|it| Some((it.name.clone(), self.report.source_ends.get(&it.name)?.clone())))
             .collect();
-        let now = service.clock.now();
+        let now = Uptime::now(&service.clock);
         let (before, since) = self.quiet.take().unzip();
         let written = ends
             .iter()
@@ -98,13 +99,16 @@ fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option
     let of_topic = |(name, ends): (&TopicName, &Vec<SourceResult<Offset>>)| {
         ends.iter().enumerate().find_map(|(number, end)| {
             let partition = here.get(name.as_str()).and_then(|partitions| partitions.get(number));
-            let reason = match (end, partition.and_then(|it| it.copied.zip(it.lag_ms))) {
+            let reason = match (end, partition.and_then(|it| Some((it.copied?, it.lag_ms)))) {
                 (Err(error), _) => error.to_string(),
                 (_, None) => "it has no leader here".to_owned(),
                 (Ok(end), Some((copied, _))) if copied != end.get() => {
                     format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source, or a quota applies there")
                 }
-                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms >= quiet_ms) => BUSY_QUEUES.to_owned(),
+                (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms.is_none_or(|ms| ms >= quiet_ms)) => {
+                    BUSY_QUEUES.to_owned()
+                }
+                (_, Some((_, None))) => "its leader here has not read from the source yet".to_owned(),
                 _ => return None,
             };
             Some(format!("partition {number} of topic '{name}': {reason}"))
