@@ -51,6 +51,8 @@ pub struct Host {
     pub disk_ms_max: u64,
     /// The offset of the wall clock from the true time, in milliseconds.
     pub clock_ahead_ms: i64,
+    /// The number of starts with a wall clock that was behind.
+    slow_starts: u32,
     /// The files that were damaged. A node may refuse to start because of a damaged file that the other nodes cannot
     /// restore.
     pub damaged: Vec<PathBuf>,
@@ -155,6 +157,7 @@ impl Host {
             life: 0,
             disk_ms_max: 2,
             clock_ahead_ms: 0,
+            slow_starts: 0,
             damaged: Vec::new(),
             is_wiped: false,
             original: None,
@@ -174,8 +177,12 @@ impl Host {
     /// Returns whether the node may refuse to start for good because of a damaged file. This is never right for a log,
     /// because the other replicas have its content.
     pub fn may_stay_down(&self, words: &str) -> bool {
-        let is_named = |path: &&PathBuf| words.contains(&*path.to_string_lossy());
-        self.damaged.iter().filter(is_named).any(|path| !path.to_string_lossy().contains("/logs/"))
+        self.damage_named_in(words).any(|path| !path.to_string_lossy().contains("/logs/"))
+    }
+
+    /// Returns the damaged files that an error names.
+    pub fn damage_named_in(&self, words: &str) -> impl Iterator<Item = &PathBuf> {
+        self.damaged.iter().filter(move |path| words.contains(&*path.to_string_lossy()))
     }
 
     pub fn is_up(&self) -> bool {
@@ -219,6 +226,7 @@ impl Host {
             self.disk = self.disk.reboot();
         }
         self.life += 1;
+        self.slow_starts += u32::from(self.clock_ahead_ms < 0);
         self.end = None;
         self.network.state().machine_is_up(self.machine);
         note!("machine {} starts, life {}", self.machine, self.life);
@@ -320,8 +328,10 @@ impl Host {
         files
     }
 
-    pub fn ignores_a_jump(&self) -> bool {
-        self.is_up() && ClockJump::read(&self.disk, DATA.as_ref()).is_some()
+    /// Returns whether the node takes the correction of its clock for a jump, and cannot know better: after the second
+    /// start with a slow clock, it no longer remembers the right time.
+    pub fn ignores_its_correction(&self) -> bool {
+        self.is_up() && self.slow_starts >= 2 && ClockJump::read(&self.disk, DATA.as_ref()).is_some()
     }
 
     /// Kills the node, and deletes its file `clock`.
@@ -432,7 +442,7 @@ async fn until_ready(node: &Node, stopping: &mut oneshot::Receiver<()>) -> Resul
     }
 }
 
-fn words(error: &dyn std::error::Error) -> String {
+pub fn words(error: &dyn std::error::Error) -> String {
     let mut words = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

@@ -44,7 +44,7 @@ use faults::Kind;
 use world::{Plan, Report, World, run, run_life};
 
 const ONE: Plan = Plan { nodes: 1, faults: Kind::OF_ONE, has_groups: true, faults_ms: 15_000, bug: None, shows: false };
-/// The only copy is damaged: the node may refuse to start with it, but must never serve damaged data.
+/// The only copy is damaged: the node may refuse to start or to read it, but must never serve damaged data.
 const DAMAGED: Plan = Plan { faults: Kind::DAMAGE, ..ONE };
 
 const THREE: Plan =

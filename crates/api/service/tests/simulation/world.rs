@@ -190,6 +190,9 @@ impl World {
         if !self.until("every producer gets its answers", |world| world.clients.busy.get() == 0) {
             return;
         }
+        if self.refuses_to_read_its_damage() {
+            return;
+        }
         self.clients.is_draining.set(true);
         if self.until("every group reads everything, and every queue is worked off", |world| {
             world.clients.in_groups.get() == 0
@@ -198,10 +201,11 @@ impl World {
         }
     }
 
-    /// Nodes that have started with a slow clock take its correction for a jump, and messages with a date would wait for
-    /// an hour. So this does what the manual tells an operator. A minority has to follow the other nodes by itself.
+    /// If a majority ignores the correction of its clocks, messages with a date wait for an hour. So this does what the
+    /// manual tells an operator. A minority has to follow the other nodes by itself.
     fn accept_corrected_clocks(&mut self) {
-        let ignoring = Vec::from_iter(self.hosts.iter().filter(|host| host.ignores_a_jump()).map(|host| host.machine));
+        let ignoring =
+            Vec::from_iter(self.hosts.iter().filter(|host| host.ignores_its_correction()).map(|host| host.machine));
         if 2 * ignoring.len() > self.hosts.len() {
             for machine in ignoring {
                 host::find(&mut self.hosts, machine).forget_the_jump();

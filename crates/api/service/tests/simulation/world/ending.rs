@@ -5,19 +5,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_broker::partition::ReadFrom;
+use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom};
 use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_metadata::{GROUPS_TOPIC, Topic};
 use highwater_storage::LogKey;
 use highwater_storage::disk::Disk;
 use highwater_types::{LogIndex, TopicName, TopicPartition};
+use tokio::sync::oneshot;
 
 use super::{Replica, World};
 use crate::front;
-use crate::history::{self, Kind, Partition, named};
-use crate::host::Host;
+use crate::history::{self, Kind, Partition, Seen, named};
+use crate::host::{self, Host};
 use crate::network::Machine;
+use crate::trace::note;
 use crate::translation;
 
 /// The number of the reader that reads everything from the first machine; the others follow.
@@ -47,6 +49,25 @@ impl World {
         let routers = self.hosts.iter().filter_map(Host::router);
         let mut revisions = routers.flat_map(|router| revisions(&router));
         revisions.all(|(id, revision)| revision.is_some_and(|it| *found.entry(id).or_insert(it) == it))
+    }
+
+    /// Returns whether the only node refuses a read and names a file that was damaged, so that no group can finish. A
+    /// start does not read every record, so it may not have noticed.
+    pub(super) fn refuses_to_read_its_damage(&mut self) -> bool {
+        let [only] = &self.hosts[..] else { return false };
+        let Some(router) = only.router().filter(|_| only.is_damaged()) else { return false };
+        let (sender, mut read) = oneshot::channel();
+        only.spawn(async move {
+            let mut refusals = Vec::new();
+            for handle in partitions(&router).into_iter().filter_map(|id| router.open_partition(id)) {
+                refusals.extend(read_records(&handle).await.err().map(|error| host::words(&error)));
+            }
+            let _gave_up = sender.send(refusals);
+        });
+        self.until("the only copy is read", |_| !read.is_empty());
+        let refusals = read.try_recv().unwrap_or_default();
+        refusals.iter().for_each(|words| note!("a read is refused: {words}"));
+        !refusals.is_empty() && refusals.iter().all(|words| self.hosts[0].damage_named_in(words).next().is_some())
     }
 
     /// Reads everything from every replica.
@@ -150,14 +171,7 @@ async fn read_all(router: &Router, machine: Machine) -> Vec<Kind> {
     for id in partitions(router) {
         let Some(handle) = router.open_partition(id) else { continue };
         let (partition, marks, image) = (named(id), handle.watermarks(), handle.queues().image());
-        let mut from = marks.log_start;
-        let mut records = Vec::new();
-        while from < marks.committed {
-            let request = ReadFrom { from, bytes_max: 1 << 20, bytes_min: 1, wait: Duration::ZERO, may_follow: true };
-            let read = handle.read(request).await.unwrap();
-            records.extend(read.batches.into_iter().flat_map(front::seen));
-            from = read.next_offset;
-        }
+        let records = read_records(&handle).await.unwrap();
         let messages = image.queues().map(|(group, queue)| {
             let number = group.as_str().strip_prefix("queue-").unwrap().parse().unwrap();
             (number, records.iter().map(|(offset, _)| translation::message(queue, *offset)).collect())
@@ -169,4 +183,16 @@ async fn read_all(router: &Router, machine: Machine) -> Vec<Kind> {
         events.push(Kind::QueuesSeen { node, partition, state, messages });
     }
     events
+}
+
+async fn read_records(handle: &PartitionHandle) -> Result<Vec<(u64, Seen)>, ReadError> {
+    let marks = handle.watermarks();
+    let (mut from, mut records) = (marks.log_start, Vec::new());
+    while from < marks.committed {
+        let request = ReadFrom { from, bytes_max: 1 << 20, bytes_min: 1, wait: Duration::ZERO, may_follow: true };
+        let read = handle.read(request).await?;
+        records.extend(read.batches.into_iter().flat_map(front::seen));
+        from = read.next_offset;
+    }
+    Ok(records)
 }
