@@ -34,8 +34,12 @@ fn toml_text(value: &Value) -> String {
             (_, _, number) => number.unwrap_or_default().to_string(),
         },
         Value::Array(_, values) => format!("[{}]", values.iter().map(toml_text).collect::<Vec<_>>().join(", ")),
-        // No setting has such a value: no setting is a table, and the keys of a table would be unknown settings.
-        Value::Dict(..) | Value::Char(..) | Value::Empty(..) => format!("{value:?}"),
+        Value::Dict(_, table) => {
+            let pairs: Vec<_> = table.iter().map(|(key, value)| format!("{key} = {}", toml_text(value))).collect();
+            format!("{{{}}}", pairs.join(", "))
+        }
+        // Neither TOML nor the environment has these.
+        Value::Char(..) | Value::Empty(..) => format!("{value:?}"),
     }
 }
 

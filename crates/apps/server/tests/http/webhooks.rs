@@ -82,6 +82,16 @@ async fn calls_are_signed_retried_and_end_as_dead_letters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_receiver_without_tls_is_named_as_the_reason() {
+    let (_fixture, http, receiver, webhook) = with_receiver().await;
+    http.put(QUEUE, json!({"max_attempts": 1})).await.is(201);
+    http.put(HOOK, with(webhook, "url", format!("https://127.0.0.1:{}/", receiver.port).into())).await.is(201);
+    http.post(PUBLISH, 1).await.is(201);
+    let reasons = each(&http.get(FIRST_JOB).await.is(200)["attempts"], "reason").to_string();
+    assert!(reasons.contains("does not answer with TLS"), "{reasons}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_changed_webhook_calls_its_new_address_and_an_outage_trips_the_breaker() {
     let (fixture, mut old, mut new) =
         (Fixture::with(&LOOPBACK).await, Receiver::start().await, Receiver::start().await);
