@@ -66,9 +66,9 @@ impl LeaseTable {
             Selection::Idlest {} => {
                 // The client would not learn of a deleted message here, so that stays for a claim which reports it.
                 let exists = |offset| !is_erased(offset) || self.assigned_lease(offset).is_some();
-                let all = from(RecordId::MIN, None).filter(|(_, message)| exists(message.offset));
-                let all = all.map(|(id, message)| (Reverse(message.idle_ms(now)), id));
-                let mut idle: Vec<_> = all.filter(|(idle_ms, _)| idle_ms.0 >= transfer.idle_ms_min).collect();
+                let all = from(RecordId::MIN, None).map(|(id, message)| (message.idle_ms(now), id, message.offset));
+                let idle = all.filter(|(idle_ms, _, offset)| *idle_ms >= transfer.idle_ms_min && exists(*offset));
+                let mut idle: Vec<_> = idle.map(|(idle_ms, id, _)| (Reverse(idle_ms), id)).collect();
                 idle.sort_unstable();
                 idle.into_iter().map(|(_, id)| id).take(max).collect()
             }
