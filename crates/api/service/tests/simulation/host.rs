@@ -328,6 +328,11 @@ impl Host {
         files
     }
 
+    /// Returns whether a log has dropped a torn tail, and no leader has filled it since.
+    pub fn has_dropped_a_tail(&self) -> bool {
+        self.files().iter().any(|(path, _)| path.to_string_lossy().ends_with(".0.lost"))
+    }
+
     /// Returns whether the node takes the correction of its clock for a jump, and cannot know better: after the second
     /// start with a slow clock, it no longer remembers the right time.
     pub fn ignores_its_correction(&self) -> bool {

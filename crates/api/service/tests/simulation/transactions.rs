@@ -17,7 +17,7 @@ use crate::world::World;
 
 const FAULTS_MS: u64 = 12_000;
 /// Longer than a transaction that its producer has left stays open.
-pub const STUCK_MS: u64 = 60_000;
+pub const STUCK_MS: u64 = crate::world::TIMEOUT_MS;
 
 /// The clients while they work.
 pub struct Run {

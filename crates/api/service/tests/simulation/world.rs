@@ -33,7 +33,9 @@ use crate::workload::{Clients, admin, groups, queues};
 /// The interval at which replicas are checked, in milliseconds.
 const LOOK_MS: u64 = 5;
 /// The time limit for every step of a cluster without faults, in virtual milliseconds.
-const TIMEOUT_MS: u64 = 60_000;
+pub const TIMEOUT_MS: u64 = 60_000;
+/// The time for which a replica that has dropped a torn tail waits for a node that is down (`docs/adr/052`).
+const TORN_TAIL_WAIT_MS: u64 = 60_000;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -271,16 +273,25 @@ impl World {
         held
     }
 
-    /// Advances until a condition holds, for at most this time; returns whether it holds.
+    /// Advances until a condition holds, for at most this time; returns whether it holds. [`TIMEOUT_MS`] does not
+    /// include the wait after a torn tail.
     pub fn within(&mut self, ms: u64, mut holds: impl FnMut(&mut Self) -> bool) -> bool {
-        let deadline = self.now + ms;
+        let (halfway, mut deadline) = (self.now + ms / 2, self.now + ms);
         while self.now < deadline && !self.history.is_violated() && !self.is_over {
             self.step();
             if self.now.is_multiple_of(LOOK_MS) && holds(self) {
                 return true;
             }
+            if ms == TIMEOUT_MS && self.now == halfway && self.awaits_a_node_after_a_torn_tail() {
+                note!("a replica with a torn tail waits for the node that is down");
+                deadline += TORN_TAIL_WAIT_MS;
+            }
         }
         false
+    }
+
+    fn awaits_a_node_after_a_torn_tail(&self) -> bool {
+        !self.hosts.iter().all(Host::is_up) && self.hosts.iter().any(|host| host.is_up() && host.has_dropped_a_tail())
     }
 
     pub fn steps(&mut self, ms: u64) {
