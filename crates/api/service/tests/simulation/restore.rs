@@ -91,6 +91,7 @@ fn at_each_step(world: &mut World, bring_back: fn(&mut Run, u64) -> bool) {
             host.wipe();
             host.is_wiped = false;
         }
+        run.clients.nodes.take();
         let was_cut = bring_back(&mut run, nth);
         run.check();
         if !was_cut || run.world.history.is_violated() {
@@ -148,7 +149,7 @@ impl<'a> Run<'a> {
 
     fn restore(&mut self) -> Result<(), RestoreError> {
         let options = self.options(self.world.hosts[0].disk.clone());
-        self.wait_for(async move { options.restore().await.map(drop) }).unwrap()
+        self.world.run_offline(options.restore()).unwrap().map(drop)
     }
 
     fn wait_for<T: 'static>(&mut self, work: impl Future<Output = T> + 'static) -> Option<T> {

@@ -294,6 +294,21 @@ impl World {
         !self.hosts.iter().all(Host::is_up) && self.hosts.iter().any(|host| host.is_up() && host.has_dropped_a_tail())
     }
 
+    /// Runs an operator's command while all machines are down. The time passes from timer to timer, which costs far less
+    /// than a step for each millisecond. Returns `None` if the command does not end in time.
+    pub fn run_offline<T>(&mut self, command: impl Future<Output = T>) -> Option<T> {
+        assert!(self.is_healed && !self.hosts.iter().any(Host::is_up));
+        let mut result = None;
+        let timed = async {
+            let began = highwater_bucket::now();
+            result = tokio::time::timeout(Duration::from_millis(TIMEOUT_MS), command).await.ok();
+            self.now += u64::try_from((highwater_bucket::now() - began).as_millis()).unwrap();
+        };
+        run_turn(&self.runtime, pin!(self.local.run_until(timed)));
+        self.step();
+        result
+    }
+
     pub fn steps(&mut self, ms: u64) {
         let end = self.now + ms;
         while self.now < end && !self.history.is_violated() && !self.is_over {
