@@ -51,8 +51,8 @@ pub struct Host {
     pub disk_ms_max: u64,
     /// The offset of the wall clock from the true time, in milliseconds.
     pub clock_ahead_ms: i64,
-    /// The number of starts with a wall clock that was behind.
-    slow_starts: u32,
+    /// The first life that began with a wall clock that was behind.
+    slow_life: Option<u64>,
     /// The files that were damaged. A node may refuse to start because of a damaged file that the other nodes cannot
     /// restore.
     pub damaged: Vec<PathBuf>,
@@ -157,7 +157,7 @@ impl Host {
             life: 0,
             disk_ms_max: 2,
             clock_ahead_ms: 0,
-            slow_starts: 0,
+            slow_life: None,
             damaged: Vec::new(),
             is_wiped: false,
             original: None,
@@ -226,7 +226,7 @@ impl Host {
             self.disk = self.disk.reboot();
         }
         self.life += 1;
-        self.slow_starts += u32::from(self.clock_ahead_ms < 0);
+        self.slow_life = self.slow_life.or((self.clock_ahead_ms < 0).then_some(self.life));
         self.end = None;
         self.network.state().machine_is_up(self.machine);
         note!("machine {} starts, life {}", self.machine, self.life);
@@ -333,10 +333,12 @@ impl Host {
         self.files().iter().any(|(path, _)| path.to_string_lossy().ends_with(".0.lost"))
     }
 
-    /// Returns whether the node takes the correction of its clock for a jump, and cannot know better: after the second
-    /// start with a slow clock, it no longer remembers the right time.
+    /// Returns whether the node takes the correction of its clock for a jump, and cannot know better: after a start with
+    /// a slow clock, it remembers the right time only until the next start.
     pub fn ignores_its_correction(&self) -> bool {
-        self.is_up() && self.slow_starts >= 2 && ClockJump::read(&self.disk, DATA.as_ref()).is_some()
+        self.is_up()
+            && self.slow_life.is_some_and(|life| life < self.life)
+            && ClockJump::read(&self.disk, DATA.as_ref()).is_some()
     }
 
     /// Kills the node, and deletes its file `clock`.

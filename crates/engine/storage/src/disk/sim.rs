@@ -286,6 +286,9 @@ impl State {
         self.has_power = false;
         self.page_cache += u64::from(mode != CrashMode::KeepAll);
         self.locks.clear();
+        for file in self.names.files() {
+            lock(&file).detach_views();
+        }
         if let Some(file) = self.last_written.take().filter(|_| mode == CrashMode::TearLastWrite) {
             lock(&file).tear(&mut self.random);
         }

@@ -4,7 +4,7 @@
 //! `dropped` (a failed sync lost it: reads return it until the crash, but no sync will write it).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::random::Random;
 use crate::maps::set;
@@ -95,6 +95,8 @@ pub(super) struct FileData {
     /// Space is reserved from the start of the file up to this position.
     pub(super) reserved_bytes: u64,
     undo: Option<Undo>,
+    /// Shared with the views of this boot.
+    pub(super) before_crash: Arc<OnceLock<Self>>,
 }
 
 impl FileData {
@@ -180,6 +182,14 @@ impl FileData {
     pub(super) fn sync_failed(&mut self) {
         self.undo = None;
         self.dropped.append(&mut self.dirty);
+    }
+
+    /// Lets the views keep the present bytes through a crash. A simulated process runs on for a moment, and a real one
+    /// never sees its memory lose data.
+    pub(super) fn detach_views(&mut self) {
+        if Arc::strong_count(&self.before_crash) > 1 {
+            std::mem::take(&mut self.before_crash).get_or_init(|| Self { live: self.live.clone(), ..Self::default() });
+        }
     }
 
     /// Reverts the newest write from a random byte on.

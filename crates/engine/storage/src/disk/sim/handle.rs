@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 
@@ -95,7 +95,8 @@ impl DiskFile for SimFile {
 
     fn map(&self, bytes: u64) -> io::Result<Arc<dyn FileView>> {
         lock(&self.state).alive(self.boot)?;
-        Ok(Arc::new(SimView { data: Arc::clone(&self.data), bytes, alive: Arc::default() }))
+        let before_crash = Arc::clone(&lock(&self.data).before_crash);
+        Ok(Arc::new(SimView { data: Arc::clone(&self.data), before_crash, bytes, alive: Arc::default() }))
     }
 }
 
@@ -103,6 +104,7 @@ impl DiskFile for SimFile {
 struct SimView {
     /// Slices are copies, so only the view itself sees the file.
     alive: Arc<()>,
+    before_crash: Arc<OnceLock<FileData>>,
     data: Arc<Mutex<FileData>>,
     bytes: u64,
 }
@@ -110,7 +112,8 @@ struct SimView {
 impl FileView for SimView {
     fn slice(&self, range: Range<u64>) -> Bytes {
         assert!(range.start <= range.end && range.end <= self.bytes, "a slice must lie inside its view");
-        let data = lock(&self.data);
+        let present = lock(&self.data);
+        let data = self.before_crash.get().unwrap_or(&present);
         assert!(range.end <= data.bytes(), "a view was touched beyond the end of its file: SIGBUS on a real disk");
         let Ok(length) = usize::try_from(range.end - range.start) else { return Bytes::new() };
         let mut copy = vec![0; length];

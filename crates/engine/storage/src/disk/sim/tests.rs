@@ -51,6 +51,17 @@ fn a_crash_loses_bytes_that_were_not_synced() {
 }
 
 #[test]
+fn only_the_views_of_the_next_boot_see_what_a_crash_has_lost() {
+    let disk = disk(1);
+    let file = durable(&disk, "a", b"old");
+    let view = file.map(3).unwrap();
+    write(&*file, 0, b"new").unwrap();
+    disk.crash(CrashMode::LosePending);
+    assert_eq!(view.slice(0..3), "new");
+    assert_eq!(disk.reboot().open(&path("a")).unwrap().map(3).unwrap().slice(0..3), "old");
+}
+
+#[test]
 fn a_crash_orphans_a_synced_file_whose_name_was_not() {
     let disk = disk(1);
     let file = disk.create(&path("a")).unwrap();
