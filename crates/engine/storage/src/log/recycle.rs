@@ -63,13 +63,17 @@ impl Inner {
     pub(super) fn review_recycling(&self, writer: &mut Writer, now: Timestamp) {
         let quick = writer.active.as_ref().filter(|active| now.ms_since(active.segment.header.created) < FILL_MS_MAX);
         writer.recycles = quick.is_some_and(|active| active.space.overwrites_in_place) && self.idle_ms(now) < IDLE_MS;
-        if quick.is_none() {
-            self.seal_recycled(writer);
-            self.announce(writer);
-            if let Some(prepared) = writer.prepared.take_if(|prepared| prepared.space.is_recycled()) {
-                let _removed_by_the_next_open = self.disk.remove(&prepared.space.path);
-            }
+        if quick.is_some() {
+            return;
         }
+        let has_recycled = writer.spaces().any(|space| space.is_recycled());
+        if let Some(prepared) = writer.prepared.take_if(|prepared| prepared.space.is_recycled()) {
+            let _removed_by_the_next_open = self.disk.remove(&prepared.space.path);
+        }
+        if has_recycled && self.reserve_in_next_segment(writer) {
+            self.seal_recycled(writer);
+        }
+        self.announce(writer);
     }
 
     /// Seals the active segment if old frames follow its end.

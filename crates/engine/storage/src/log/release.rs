@@ -10,7 +10,7 @@ use highwater_types::OffsetRange;
 
 use super::space::Space;
 use super::writer::Writer;
-use super::{AppendError, Inner, Log, LogError};
+use super::{Inner, Log, LogError};
 use crate::disk::DiskFile;
 use crate::locks::lock;
 
@@ -80,9 +80,7 @@ impl Log {
     pub fn seal(&self) -> Result<(), LogError> {
         let (inner, writer) = (&*self.inner, &mut *lock(&self.inner.writer));
         inner.check_open(writer)?;
-        let reserved = writer.recent.reserved();
-        let moved: Result<(), AppendError> = if reserved > 0 { inner.prepare(writer, reserved) } else { Ok(()) };
-        if moved.is_ok() {
+        if inner.reserve_in_next_segment(writer) {
             inner.seal_early(writer);
             inner.announce(writer);
             inner.request_background(writer);
@@ -92,6 +90,13 @@ impl Log {
 }
 
 impl Inner {
+    /// Gives the recent reservations a place in the next segment. Unless this returns true, the active segment must stay:
+    /// an append that finds no space stops its Raft group.
+    pub(super) fn reserve_in_next_segment(&self, writer: &mut Writer) -> bool {
+        let reserved = writer.recent.reserved();
+        reserved == 0 || self.prepare(writer, reserved).is_ok()
+    }
+
     /// Seals an active segment that is not full. The background work frees the rest of its file.
     pub(super) fn seal_early(&self, writer: &mut Writer) {
         if let Some(active) = writer.active.as_ref().filter(|active| !active.space.is_recycled()) {

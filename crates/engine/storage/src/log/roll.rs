@@ -62,7 +62,6 @@ impl Log {
         if bytes > APPEND_BYTES_MAX {
             return Err(ReserveError::TooLarge { bytes, bytes_max: APPEND_BYTES_MAX });
         }
-        writer.recent.note_reservation(bytes);
         let is_limit_new = std::mem::take(&mut writer.is_limit_new);
         if let Some(active) = &mut writer.active {
             if is_limit_new {
@@ -74,11 +73,13 @@ impl Log {
             // goes to the next one.
             let wanted = (active.position + bytes).min(limit).max(active.position);
             inner.ensure(&active.space, wanted)?;
-            if active.position + bytes <= limit {
-                return Ok(());
-            }
         }
-        inner.prepare(&mut writer, bytes)
+        if writer.active.as_ref().is_none_or(|active| active.position + bytes > active.limit) {
+            inner.prepare(&mut writer, bytes)?;
+        }
+        // A refused reservation must not keep a segment from being sealed, and so from retention.
+        writer.recent.note_reservation(bytes);
+        Ok(())
     }
 
     /// Seals the active segment if it is too old, gives back space and a mark that are no longer used, and closes files
@@ -93,7 +94,7 @@ impl Log {
         inner.check_open(writer)?;
         let age_ms_max = inner.options().segment_age_ms_max;
         let is_old = |active: &Active| now.ms_since(active.segment.header.created) >= age_ms_max;
-        if writer.active.as_ref().is_some_and(is_old) {
+        if writer.active.as_ref().is_some_and(is_old) && inner.reserve_in_next_segment(writer) {
             inner.seal_early(writer);
             inner.announce(writer);
         }

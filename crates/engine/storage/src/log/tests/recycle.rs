@@ -124,3 +124,18 @@ fn spares_count_as_used_and_go_when_the_disk_fills_or_the_log_is_idle() {
         assert!(sizes().0 < 2_048 && sizes().1 == 1, "{:?}", sizes());
     }
 }
+
+#[test]
+fn a_reservation_outlives_the_recycled_file_that_it_was_made_in() {
+    let disk = SimDisk::new(1);
+    let running = open(disk.clone(), Path::new("/log"));
+    fill(&running, 0..30);
+    purge(&running);
+    fill(&running, 30..50);
+    assert!(is_on_a_recycled_file(&running.log));
+    running.log.reserve(300).unwrap();
+    running.log.maintain(NOW.plus_ms(3_600_000)).unwrap();
+    assert!(!is_on_a_recycled_file(&running.log));
+    disk.fill();
+    running.append(&[entry(1, 50, EntryKind::Data, batch([(0, vec![50; 90])]))]).unwrap();
+}

@@ -95,3 +95,19 @@ fn reserved_space_outlives_idleness_and_an_early_seal() {
     running.log.seal().unwrap();
     assert!(running.log.active_segment().is_none() && running.log.preallocated_bytes() >= 3 * ENTRY_BYTES);
 }
+
+#[test]
+fn an_old_segment_is_not_sealed_at_the_cost_of_a_reservation() {
+    let disk = SimDisk::new(1);
+    let running = open(disk.clone(), Path::new("/log"));
+    fill(&running, 0..1);
+    running.log.reserve(2 * ENTRY_BYTES).unwrap();
+    disk.fill();
+    running.log.maintain(Timestamp::MAX).unwrap();
+    fill(&running, 1..2);
+    for _ in 0..3 {
+        running.log.reserve(30 * ENTRY_BYTES).unwrap_err();
+        running.log.maintain(Timestamp::MAX).unwrap();
+    }
+    assert!(running.log.active_segment().is_none(), "refused reservations do not count");
+}
