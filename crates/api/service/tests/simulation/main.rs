@@ -139,6 +139,11 @@ fn a_deferred_sync_comes_in_time() {
 }
 
 #[test]
+fn a_follower_serves_nothing_from_a_log_that_a_snapshot_replaces() {
+    run_seeds(THREE, tiered::snapshot::read_meanwhile, 3);
+}
+
+#[test]
 fn three_nodes_with_a_bucket() {
     run_seeds(THREE, tiered::random_faults, 2);
 }

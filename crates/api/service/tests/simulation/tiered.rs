@@ -3,6 +3,7 @@
 mod check;
 pub mod full_disk;
 mod run;
+pub mod snapshot;
 
 use std::rc::Rc;
 

@@ -391,10 +391,12 @@ impl Reader {
     /// Returns the high watermark that this replica knows; fails on a follower unless `may_follow` is set.
     fn high_watermark(&self, may_follow: bool) -> Result<Offset, ReadError> {
         let led = *self.leadership.borrow();
-        if !led.serves_writes && !may_follow {
+        // It is read first, so that the check of the log sees any snapshot that has moved it.
+        let committed = *self.committed.borrow();
+        if (!led.serves_writes && !may_follow) || self.replica.has_outdated_log() {
             return Err(ReadError::NotLeader { leader: led.other_leader() });
         }
-        Ok(*self.committed.borrow())
+        Ok(committed)
     }
 }
 

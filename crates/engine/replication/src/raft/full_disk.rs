@@ -1,5 +1,5 @@
-//! Waits for space in the writes of a replica that can be neither refused nor reserved: a truncation, and the installation of
-//! a snapshot. An error there would be final for the Raft group, and stop the node.
+//! Waits for space in the writes of a replica that can be neither refused nor reserved: a truncation, the append after it,
+//! and the installation of a snapshot. An error there would be final for the Raft group, and stop the node.
 
 use std::time::Duration;
 

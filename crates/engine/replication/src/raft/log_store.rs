@@ -19,11 +19,13 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use highwater_storage::{Boundary, Entry, EntryKind, Log, LogError, LogKey, NewEntry, OnDurable, ReadError, VoteFile};
+use highwater_storage::{
+    Entry, EntryKind, Log, LogError, LogKey, NewEntry, OnDurable, ReadError, ReserveError, VoteFile, framed_bytes,
+};
 use highwater_types::batch;
 use highwater_types::{EntryId, LogIndex, NodeId, Offset, OffsetRange};
 use openraft::entry::RaftEntry as _;
@@ -35,6 +37,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::flush_hold::hold_for_other_appends;
 use super::full_disk::until_it_fits;
+use super::installed::Installed;
 use super::power_loss::VotersLoss;
 use super::sync_timer::SyncTimer;
 use super::term_ends::TermEnds;
@@ -44,7 +47,6 @@ use super::{codec, joined};
 use crate::clock::Clock;
 use crate::planted::{Bug, is_planted};
 use crate::runtime;
-use crate::sync::lock;
 
 /// The maximum size of the entries that one read for replication returns. One larger entry is returned whole.
 pub(super) const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -72,29 +74,6 @@ pub(crate) struct LogStore {
     stop: CancellationToken,
     /// The last field, so that the log is already released when the task tracker reports that this token is gone.
     _alive: TaskTrackerToken,
-}
-
-/// The boundary of the last installed snapshot. The state machine sets it, because it knows the next offset there. The
-/// log store needs it when openraft purges up to it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Installed(Arc<Mutex<Vec<Boundary>>>);
-
-impl Installed {
-    /// Replaces the boundary.
-    pub(crate) fn set(&self, boundary: Boundary) {
-        *lock(&self.0) = vec![boundary];
-    }
-
-    /// Returns the boundary at `id`, if a snapshot with it was installed.
-    fn at(&self, id: EntryId) -> Option<Boundary> {
-        lock(&self.0).iter().find(|b| b.id == id).cloned()
-    }
-
-    /// Adds a boundary. openraft's own test suite purges beyond the log's end without installing a snapshot.
-    #[cfg(test)]
-    pub(crate) fn also(&self, boundary: Boundary) {
-        self.0.lock().unwrap().push(boundary);
-    }
 }
 
 impl LogStore {
@@ -142,6 +121,14 @@ impl LogStore {
         let is_full =
             |error: &io::Error| matches!(error.get_ref().and_then(|it| it.downcast_ref()), Some(LogError::NoSpace(_)));
         until_it_fits(&self.stop, is_full, attempt).await
+    }
+
+    /// Waits for space only if the entries have lost their reservation, as by a truncation just before them.
+    async fn await_room(&self, entries: &[NewEntry]) -> io::Result<()> {
+        let bytes = entries.iter().map(|entry| framed_bytes(entry.payload.len())).sum();
+        let reserve = || std::future::ready(if bytes == 0 { Ok(()) } else { self.log.reserve_urgently(bytes) });
+        let is_full = |error: &ReserveError| matches!(error, ReserveError::NoSpace(_));
+        until_it_fits(&self.stop, is_full, reserve).await.map_err(io::Error::other)
     }
 
     /// Returns the gap that replaces a blank entry, if this node begins a term with it that it won after a power loss.
@@ -438,6 +425,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             self.term_ends.note(last);
         }
+        self.await_room(&entries).await?;
         let base_offset = self.write(&entries, on_durable)?;
         if listeners.iter().any(Option::is_some) {
             report_positions(&entries, listeners, base_offset);

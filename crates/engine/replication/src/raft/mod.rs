@@ -41,6 +41,7 @@ mod full_disk;
 mod in_flight;
 mod inbox;
 mod incoming_snapshot;
+mod installed;
 mod joined;
 mod leadership_transfer;
 mod log_store;

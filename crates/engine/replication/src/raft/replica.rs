@@ -25,6 +25,7 @@ use tokio_util::task::TaskTracker;
 pub use self::error::ReplicaError;
 pub use self::open::ReplicaSpec;
 use super::inbox::{Core, Input};
+use super::installed::Installed;
 use super::network::{GroupNetwork, PeerNetwork};
 use super::proposal::{Committed, Proposal, ProposeError, ProposeTicket, Submitted};
 use super::raft_group::RaftGroup;
@@ -46,6 +47,7 @@ struct Inner {
     registration: Registration,
     leadership: watch::Receiver<Leadership>,
     committed: watch::Receiver<Offset>,
+    installed: Installed,
     failure: watch::Receiver<Option<ReplicaFailure>>,
     /// Set while writes wait for a transfer of the leadership.
     writes_paused: watch::Sender<bool>,
@@ -104,6 +106,12 @@ impl Replica {
     /// Returns whether this replica is being rebuilt from its peers. Until that is done, it takes no part in elections.
     pub fn is_recovering(&self) -> bool {
         self.raft_group().recovery.is_active()
+    }
+
+    /// Returns whether a snapshot is about to replace the log. The high watermark may be that of the snapshot already,
+    /// while the log lacks records below it, or has others that were never committed.
+    pub fn has_outdated_log(&self) -> bool {
+        self.0.installed.is_ahead_of(&self.raft_group().log)
     }
 
     pub fn leadership(&self) -> watch::Receiver<Leadership> {

@@ -35,8 +35,8 @@ pub(crate) use self::lent::LentMachine;
 use super::checkpoint::{self, CheckpointError, CheckpointWriter, Prepared, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
 use super::full_disk::until_it_fits;
+use super::installed::Installed;
 use super::joined::EXPANDED_ENTRY_BYTES;
-use super::log_store::Installed;
 use super::types::{
     Applied, ApplyResponder, Command, LogId, RaftEntry, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_id,
     log_id,

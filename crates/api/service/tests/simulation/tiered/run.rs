@@ -1,6 +1,7 @@
 //! A cluster with a bucket and two tiered topics, a producer for each, and the checks at the end.
 
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ pub fn has_left_the_disks(clients: &Clients, place: Place) -> bool {
         .all(|node| partition(node, place).is_some_and(|replica| replica.is_remote(Offset::ZERO)))
 }
 
-fn replicas(world: &World, place: Place) -> impl Iterator<Item = PartitionHandle> {
+pub fn replicas(world: &World, place: Place) -> impl Iterator<Item = PartitionHandle> {
     world.hosts.iter().filter_map(move |host| partition(&host.entrance()?, place))
 }
 
@@ -102,6 +103,18 @@ impl<'a> Run<'a> {
                 sleep(dice.millis(10, 100)).await;
             }
         });
+    }
+
+    /// Starts a reader at one node for each acknowledged record at these offsets.
+    pub fn read_steadily(&mut self, node: Entrance, offsets: Range<Offset>) {
+        for ack in self.acks[0].borrow().iter().copied().filter(|ack| offsets.contains(&ack.offset)) {
+            let (node, history) = (node.clone(), self.world.history.clone());
+            self.world.local.spawn_local(async move {
+                while let Ok(objection) = node.runtime.spawn(check::objection_to(node.clone(), ack)).await {
+                    objection.into_iter().for_each(|text| history.object("acked_is_kept", text));
+                }
+            });
+        }
     }
 
     /// Advances until a condition holds; the invariant is violated if it does not in time.

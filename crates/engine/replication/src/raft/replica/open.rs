@@ -16,7 +16,8 @@ use crate::raft::checkpoint::{self, CheckpointError};
 use crate::raft::damage::DamageHandler;
 use crate::raft::driver::{Driver, RunningCore};
 use crate::raft::inbox::Inbox;
-use crate::raft::log_store::{Installed, LogStore};
+use crate::raft::installed::Installed;
+use crate::raft::log_store::LogStore;
 use crate::raft::network::PeerNetwork;
 use crate::raft::raft_group::RaftGroup;
 use crate::raft::recovery::{Recovery, Surroundings};
@@ -69,7 +70,7 @@ impl Replica {
         let machine = Box::new(machine.map_err(checkpoint_failed)?.stopped_by(stop.clone()));
         let saved = machine.saved();
         let peers = network.of_group(key);
-        let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed, tasks.token());
+        let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed.clone(), tasks.token());
         let store = store.of_candidate(node, peers.voters_loss.clone()).stopped_by(stop.clone());
 
         let recovery = Recovery::of(&log, network.voting().clone());
@@ -104,6 +105,7 @@ impl Replica {
             registration,
             leadership,
             committed,
+            installed,
             failure,
             writes_paused: watch::Sender::new(false),
             membership_changes: Semaphore::new(1),

@@ -8,6 +8,7 @@ use highwater_types::EntryId;
 use openraft::storage::RaftLogStorage;
 use tokio_util::sync::CancellationToken;
 
+use super::replica::append;
 use super::rig::Rig;
 use crate::raft::types::log_id;
 
@@ -41,4 +42,21 @@ async fn a_truncation_waits_for_space_or_the_end_of_the_replica() {
         assert_eq!(truncation.await.unwrap().is_ok(), gets_space);
         assert_eq!(log.state().last == Some(kept), gets_space);
     }
+}
+
+#[tokio::test]
+async fn the_append_after_a_truncation_waits_for_space() {
+    let rig = Rig::new();
+    let log = log_on_a_full_disk(&rig);
+    let (mut store, new) = (rig.store(&log), EntryId::new(2, 1));
+    rig.disk.set_capacity(None);
+    log.reserve(100).unwrap();
+    store.truncate_after(Some(log_id(EntryId::new(1, 0)))).await.unwrap();
+    rig.disk.set_capacity(Some(0));
+    let mut appended = Box::pin(append(&mut store, [openraft::entry::RaftEntry::new_blank(log_id(new))]));
+    assert!(futures_util::FutureExt::now_or_never(&mut appended).is_none());
+    assert_ne!(log.state().last, Some(new));
+    rig.disk.set_capacity(None);
+    appended.await;
+    assert_eq!(log.state().last, Some(new));
 }

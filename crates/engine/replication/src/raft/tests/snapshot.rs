@@ -6,7 +6,8 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
 use super::replica::{Seen, append};
 use super::rig::{Rig, batch};
-use crate::raft::log_store::{Installed, LogStore};
+use crate::raft::installed::Installed;
+use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::LentMachine;
 use crate::raft::types::{RaftEntry, Snapshot, entry_id};
 

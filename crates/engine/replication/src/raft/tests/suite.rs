@@ -7,7 +7,8 @@ use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::replica::Seen;
 use super::rig::Rig;
-use crate::raft::log_store::{Installed, LogStore};
+use crate::raft::installed::Installed;
+use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::LentMachine;
 use crate::raft::types::TypeConfig;
 
