@@ -139,7 +139,12 @@ impl<'a> Run<'a> {
                 }
             }
         });
-        if !self.advance(STUCK_MS, &|_| task.is_finished()) && !self.world.history.is_violated() {
+        // While the faults go on, they may leave no majority for any length of time.
+        if !self.advance(STUCK_MS, &|_| task.is_finished()) && !self.world.is_healed {
+            self.heal();
+            self.advance(STUCK_MS, &|_| task.is_finished());
+        }
+        if !task.is_finished() && !self.world.history.is_violated() {
             self.world.history.object("it_heals", format!("the call at {} fails", std::panic::Location::caller()));
         }
         task.now_or_never()?.ok()

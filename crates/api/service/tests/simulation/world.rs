@@ -82,7 +82,7 @@ pub struct World {
     pub history: History,
     bucket: Option<SimBucket>,
     faults: Faults,
-    is_healed: bool,
+    pub is_healed: bool,
     /// True once the only copy is damaged and its node rightly refuses to start.
     is_over: bool,
     simulation: Simulation,
