@@ -40,8 +40,8 @@ def test_a_token_needs_no_name_while_anonymous_clients_are_allowed(start):
     node = require_logins(start(1, {"auth.allow_anonymous": True}))
     [created] = node.rows("token create ci admin")
     wire = Wire(node.address("redis"))
-    assert wire.ask("AUTH", created["token"] + "x").startswith("-WRONGPASS")
-    assert wire.ask("AUTH", created["token"]) == "+OK"
+    assert wire.ask("AUTH", created["secret"] + "x").startswith("-WRONGPASS")
+    assert wire.ask("AUTH", created["secret"]) == "+OK"
     wire.close()
 
 

@@ -7,8 +7,8 @@ use crate::world::World;
 
 pub fn read_meanwhile(world: &mut World) {
     let mut run = Run::begin(world);
-    run.until("it_elects", |world| replicas(world, KEPT).any(|replica| replica.leads()));
-    let index = replicas(run.world, KEPT).position(|replica| replica.leads()).unwrap();
+    run.until("it_elects", |world| replicas(world, KEPT).any(|replica| replica.leadership().serves_writes));
+    let index = replicas(run.world, KEPT).position(|replica| replica.leadership().serves_writes).unwrap();
     let node = run.world.hosts[index].entrance().unwrap();
     let away = partition(&node, KEPT).unwrap();
     let (from, machine) = (away.watermarks().committed, run.world.hosts[index].machine);
