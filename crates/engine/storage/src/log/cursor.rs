@@ -1,12 +1,12 @@
 //! Cursor over the frames in a segment's map.
 //!
-//! Owns: the checks that a frame must pass before it is served. Never: reads beyond the given end, or reads a payload
-//! again that was already verified.
+//! Owns: the checks that a frame must pass before it is served. Never: reads beyond the given end, or reads the
+//! records of a plausible frame again that was already verified.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::batch::BatchHeader;
+use highwater_types::batch::{self, BatchHeader};
 use highwater_types::{EntryId, LogIndex, Offset, Timestamp};
 
 use super::error::{Corrupt, CorruptCause, ReadError};
@@ -82,6 +82,23 @@ impl<'segment> Cursor<'segment> {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
+    /// Returns whether the next frame, which begins `rest`, can be served without verifying it. The disk may have damaged
+    /// even a trusted frame. The checksum of its batch shows that to a reader, but it does not cover the offsets, and no
+    /// reader checks a batch that is skipped.
+    fn needs_no_checksum(&self, frame: &FrameHeader, rest: &[u8]) -> bool {
+        if !self.segment.is_trusted(self.position, self.position + frame.aligned_bytes()) {
+            return false;
+        }
+        if frame.kind != EntryKind::Data {
+            return frame.record_count == 0;
+        }
+        BatchHeader::read(rest.get(FRAME_HEADER_BYTES..).unwrap_or_default()).is_ok_and(|batch| {
+            let is_in_place = batch.base_offset == self.offset && batch.last_offset_delta + 1 == frame.record_count;
+            let is_delivered = batch.record_count > 0 && !batch.is_control;
+            is_in_place && is_delivered && batch.total_bytes == frame.payload_bytes as usize
+        })
+    }
+
     /// Returns the next frame; `None` at the end.
     #[allow(clippy::should_implement_trait)] // fallible, and borrows nothing
     pub(super) fn next(&mut self) -> Result<Option<Frame>, ReadError> {
@@ -90,10 +107,9 @@ impl<'segment> Cursor<'segment> {
         }
         let from = usize::try_from(self.position - self.start).unwrap_or(usize::MAX);
         let rest = self.bytes.get(from..).unwrap_or_default();
-        self.view.will_touch(self.position..self.position + FRAME_HEADER_BYTES as u64);
+        self.view.will_touch(self.position..self.position + (FRAME_HEADER_BYTES + batch::HEADER_BYTES) as u64);
         let header = FrameHeader::read(rest);
-        let trusted =
-            header.is_ok_and(|header| self.segment.is_trusted(self.position, self.position + header.aligned_bytes()));
+        let trusted = header.is_ok_and(|header| self.needs_no_checksum(&header, rest));
         if let (Ok(header), false) = (&header, trusted) {
             self.view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
         }

@@ -430,3 +430,28 @@ fn an_offset_that_is_damaged_is_never_served_by_a_jump() {
     }
     assert!(corrupt > 0);
 }
+
+#[test]
+fn damage_to_the_headers_of_a_trusted_frame_hides_no_batch_and_moves_none() {
+    let disk = SimDisk::new(1);
+    let running = open(&disk).unwrap();
+    append(&running, 0..3);
+    let outline = |batch: &bytes::Bytes| {
+        let header = highwater_types::batch::BatchHeader::read(batch).ok()?;
+        Some((header.base_offset, header.next_offset(), header.record_count == 0, header.is_control, batch.len()))
+    };
+    let read = || {
+        let slices = running.log.read_batches(Offset::ZERO, running.log.state().log_end, usize::MAX).ok()?;
+        Some((slices.batches.iter().map(outline).collect::<Vec<_>>(), slices.next_offset))
+    };
+    let (written, path) = (read().unwrap(), &segments(&disk)[0]);
+    let headers = (crate::frame::FRAME_HEADER_BYTES + highwater_types::batch::HEADER_BYTES) as u64;
+    for frame in inspect::segment(&disk, path).unwrap().map(Result::unwrap).collect::<Vec<_>>() {
+        for (byte, bit) in (0..headers).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+            disk.flip_bit(path, frame.position + byte, bit).unwrap();
+            assert!(read().is_none_or(|served| served == written), "bit {bit} of byte {byte}: {:?}", read());
+            disk.flip_bit(path, frame.position + byte, bit).unwrap();
+            assert_eq!(read().as_ref(), Some(&written));
+        }
+    }
+}
