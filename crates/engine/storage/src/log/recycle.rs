@@ -66,14 +66,23 @@ impl Inner {
         if quick.is_some() {
             return;
         }
-        let has_recycled = writer.spaces().any(|space| space.is_recycled());
-        if let Some(prepared) = writer.prepared.take_if(|prepared| prepared.space.is_recycled()) {
-            let _removed_by_the_next_open = self.disk.remove(&prepared.space.path);
-        }
-        if has_recycled && self.reserve_in_next_segment(writer) {
+        self.replace_prepared_if_recycled(writer);
+        if writer.spaces().any(|space| space.is_recycled()) && self.reserve_in_next_segment(writer) {
             self.seal_recycled(writer);
         }
         self.announce(writer);
+    }
+
+    /// The file stays while the recent reservations have no other place: another program may take the space that it frees.
+    fn replace_prepared_if_recycled(&self, writer: &mut Writer) {
+        if !writer.prepared.as_ref().is_some_and(|prepared| prepared.space.is_recycled()) {
+            return;
+        }
+        let replaced = match writer.recent.reserved() {
+            0 => writer.prepared.take(),
+            reserved => self.prepare_new(writer, reserved).ok().flatten(),
+        };
+        let _removed_by_the_next_open = replaced.map(|replaced| self.disk.remove(&replaced.space.path));
     }
 
     /// Seals the active segment if old frames follow its end.

@@ -43,7 +43,7 @@ impl RecentUse {
         self.quiet_rounds >= IDLE_ROUNDS
     }
 
-    fn reserved(self) -> u64 {
+    pub(super) fn reserved(self) -> u64 {
         self.reserved.into_iter().max().unwrap_or(0)
     }
 }

@@ -91,8 +91,7 @@ impl Inner {
     fn create_like(&self, first: &Segment) -> Result<NewFile, LogError> {
         let mut writer = lock(&self.writer);
         self.check_open(&writer)?;
-        let taken = writer.prepared.as_ref().map(|prepared| prepared.number).max(writer.preparing);
-        let number = taken.map_or(writer.next_segment, SegmentNumber::next).max(writer.next_segment);
+        let number = writer.unused_number();
         writer.next_segment = number.next();
         let path: Arc<Path> = number.segment_path(&self.dir).into();
         let file = self.disk.create(&path).map_err(FileError::io(FileStep::Create, &path));

@@ -192,15 +192,19 @@ impl Inner {
 
     /// Ensures that the file of the next segment exists, with space for its header and `bytes` more.
     pub(super) fn prepare(&self, writer: &mut Writer, bytes: u64) -> Result<(), AppendError> {
-        let bytes = bytes + header_bytes(writer);
-        if let Some(prepared) = &writer.prepared {
-            return self.ensure(&prepared.space, bytes);
+        match &writer.prepared {
+            Some(prepared) => self.ensure(&prepared.space, bytes + header_bytes(writer)),
+            None => self.prepare_new(writer, bytes).map(drop),
         }
+    }
+
+    /// Creates the file of the next segment, and returns the prepared file that it replaces.
+    pub(super) fn prepare_new(&self, writer: &mut Writer, bytes: u64) -> Result<Option<Prepared>, AppendError> {
+        let bytes = bytes + header_bytes(writer);
         // If the background work is creating a file right now, that file keeps its number and will be removed.
-        let number = writer.preparing.map_or(writer.next_segment, SegmentNumber::next).max(writer.next_segment);
+        let number = writer.unused_number();
         let space = self.create_space(number, bytes).map_err(|error| self.refusal::<AppendError>(error))?;
-        writer.prepared = Some(Prepared { number, space: Arc::new(space) });
-        Ok(())
+        Ok(writer.prepared.replace(Prepared { number, space: Arc::new(space) }))
     }
 
     fn create_space(&self, number: SegmentNumber, bytes: u64) -> Result<Space, FileError> {

@@ -161,6 +161,12 @@ pub(super) struct Planned {
 }
 
 impl Writer {
+    /// Returns a number that no segment has, and no file that is prepared for one.
+    pub(super) fn unused_number(&self) -> SegmentNumber {
+        let taken = self.prepared.as_ref().map(|prepared| prepared.number).max(self.preparing);
+        taken.map_or(self.next_segment, SegmentNumber::next).max(self.next_segment)
+    }
+
     /// Returns the index that the next entry must have; `None` if any index is allowed.
     pub(super) fn next_index(&self) -> Option<LogIndex> {
         self.last.map(|last| last.index.next())

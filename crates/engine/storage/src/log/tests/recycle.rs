@@ -139,3 +139,31 @@ fn a_reservation_outlives_the_recycled_file_that_it_was_made_in() {
     disk.fill();
     running.append(&[entry(1, 50, EntryKind::Data, batch([(0, vec![50; 90])]))]).unwrap();
 }
+
+#[test]
+fn a_prepared_recycled_file_stays_until_its_reservation_has_another_place() {
+    for gets_space in [false, true] {
+        let disk = SimDisk::new(1);
+        let running = open(disk.clone(), Path::new("/log"));
+        fill(&running, 0..30);
+        purge(&running);
+        let has_one = || lock(&running.log.inner.writer).prepared.as_ref().is_some_and(|it| it.space.is_recycled());
+        let next = (30..60).inspect(|index| fill(&running, *index..index + 1)).find(|_| has_one()).unwrap() + 1;
+        running.log.reserve(1_500).unwrap();
+        // Another program takes whatever becomes free.
+        disk.set_capacity(Some(0));
+        running.log.maintain(NOW.plus_ms(3_600_000)).unwrap();
+        if gets_space {
+            disk.set_capacity(None);
+            running.log.maintain(NOW.plus_ms(3_600_000)).unwrap();
+            assert!(!has_one());
+            disk.fill();
+        }
+        running.append(&[entry(1, next.into(), EntryKind::Data, batch([(0, vec![next; 1_300])]))]).unwrap();
+        disk.set_capacity(None);
+        running.flusher.run_round();
+        let written = read(&running.log);
+        drop(running);
+        assert_eq!(read(&open(disk, Path::new("/log")).log), written);
+    }
+}
