@@ -4,7 +4,7 @@
 //! Invariant: while the work of a partition runs, nothing else opens, closes or deletes its log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use highwater_storage::LogKey;
@@ -32,11 +32,28 @@ enum Work {
     Uploaded,
 }
 
+/// The seedings that fail. Health shows one of them, because thousands may fail for the same reason.
+#[derive(Debug)]
+struct Failures<E>(Mutex<BTreeMap<LogKey, E>>);
+
+impl<E> Failures<E> {
+    /// Calls `show` under the lock, so that the latest state is shown last.
+    fn note(&self, key: LogKey, failure: Option<E>, show: impl FnOnce(Option<&E>)) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match failure {
+            Some(failure) => all.insert(key, failure),
+            None => all.remove(&key),
+        };
+        show(all.values().next());
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct BucketWaits {
     work: watch::Sender<BTreeMap<LogKey, Work>>,
     /// Is notified when some work has ended.
     pub(super) ended: Arc<Notify>,
+    failures: Arc<Failures<StartError>>,
     seedings: Arc<Semaphore>,
     uploads: Arc<Semaphore>,
     memory: Arc<Semaphore>,
@@ -50,6 +67,7 @@ impl BucketWaits {
         Self {
             work: watch::Sender::default(),
             ended: Arc::default(),
+            failures: Arc::new(Failures(Mutex::default())),
             seedings,
             uploads,
             memory,
@@ -65,12 +83,14 @@ impl BucketWaits {
         if !seeding.is_needed() {
             return true;
         }
-        let turns = Arc::clone(&self.seedings);
+        let (turns, failures) = (Arc::clone(&self.seedings), Arc::clone(&self.failures));
         self.start(seeding.key, |stop| async move {
             let report = |failed: Option<StartError>| {
-                let text = failed.as_ref().map(ToString::to_string);
-                seeding.tier.iter().for_each(|tier| tier.bucket().note_failure(SEEDING, text.clone()));
-                upkeep.note(SEEDING, failed.map_or(Ok(()), Err));
+                failures.note(seeding.key, failed, |failed| {
+                    let text = failed.map(ToString::to_string);
+                    seeding.tier.iter().for_each(|tier| tier.bucket().note_failure(SEEDING, text.clone()));
+                    upkeep.note(SEEDING, failed.map_or(Ok(()), Err));
+                });
             };
             while let Some(turn) = stop.run_until_cancelled(turns.acquire()).await {
                 let result = seeding.clone().run(stop.clone()).await;
@@ -162,5 +182,19 @@ impl BucketWaits {
             all.send_modify(|all| drop(all.insert(key, result)));
             ended.notify_one();
         }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seeding_that_ends_does_not_hide_the_failure_of_another() {
+        let (failures, mut shown) = (Failures(Mutex::default()), Vec::new());
+        for (partition, failure) in [(1, Some("full")), (0, None), (2, Some("gone")), (1, None), (2, None)] {
+            failures.note(LogKey::new([1; 16], partition), failure, |first| shown.push(first.copied()));
+        }
+        assert_eq!(shown, [Some("full"), Some("full"), Some("full"), Some("gone"), None]);
     }
 }
