@@ -125,28 +125,42 @@ fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, 
         let algorithm = take(&["ssl.endpoint.identification.algorithm"]);
         login.skip_host_name_check = algorithm.is_some_and(|name| ["", "none"].contains(&name.as_str()));
         let _told_by_the_files = take(&["ssl.truststore.type", "ssl.keystore.type"]);
-        let mut pem = |texts: &[&str], files: &[&str]| match (take(texts), take(files)) {
-            // A value that is continued on several lines has lost their ends.
-            (Some(text), _) => Ok(text
-                .replace("-----BEGIN", "\n#BEGIN")
-                .replace("-----END", "\n#END")
-                .replace("-----", "-----\n")
-                .replace('#', "-----")),
-            (None, path) => path.map_or(Ok(String::new()), |path| read_pem(&path)),
-        };
-        login.ca_certificates =
-            pem(&["ssl.truststore.certificates", "ssl.ca.pem"], &["ssl.truststore.location", "ssl.ca.location"])?;
+        let mut pem =
+            |texts: &[&str], files: &[&str], read: fn(&str) -> Result<String, String>| match (take(texts), take(files))
+            {
+                // A value that is continued on several lines has lost their ends.
+                (Some(text), _) => Ok(text
+                    .replace("-----BEGIN", "\n#BEGIN")
+                    .replace("-----END", "\n#END")
+                    .replace("-----", "-----\n")
+                    .replace('#', "-----")),
+                (None, path) => path.map_or(Ok(String::new()), |path| read(&path)),
+            };
+        login.ca_certificates = pem(
+            &["ssl.truststore.certificates", "ssl.ca.pem"],
+            &["ssl.truststore.location", "ssl.ca.location"],
+            read_ca,
+        )?;
         let store = pem(
             &["ssl.keystore.certificate.chain", "ssl.certificate.pem"],
             &["ssl.keystore.location", "ssl.certificate.location"],
+            read_pem,
         )?;
-        let key = pem(&["ssl.keystore.key", "ssl.key.pem"], &["ssl.key.location"])?;
+        let key = pem(&["ssl.keystore.key", "ssl.key.pem"], &["ssl.key.location"], read_pem)?;
         if key.contains("ENCRYPTED") || store.contains("ENCRYPTED") {
             return Err("the private key is encrypted; decrypt it with 'openssl pkey -in FILE'".to_owned());
         }
         (login.key, login.certificate) = (if key.is_empty() { store.clone() } else { key }, store);
     }
     Ok(login)
+}
+
+/// The server checks the certificates too, but it does not know the name of their file.
+fn read_ca(path: &str) -> Result<String, String> {
+    let text = read_pem(path)?;
+    highwater_net::read_authorities(Some(Path::new(path)))
+        .map_err(|reason| format!("{path} is no CA certificate, because {reason}; give that of the source"))?;
+    Ok(text)
 }
 
 fn read_pem(path: &str) -> Result<String, String> {
@@ -181,5 +195,14 @@ mod tests {
         assert_eq!(password("/* password='old' */ password='/*new*/'; // password=no").unwrap(), "/*new*/");
         assert_eq!(password("password=old password = new==/*x*/;").unwrap(), "new==");
         assert!(password("password=x tokenauth=\"true\";").unwrap_err().contains("delegation token"));
+    }
+
+    #[test]
+    fn an_unusable_ca_file_is_named() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n").unwrap();
+        let path = file.path().display();
+        let error = take_login(&mut parse(&format!("security.protocol=SSL\nssl.ca.location={path}"))).unwrap_err();
+        assert!(error.starts_with(&format!("{path} is no CA certificate")), "{error}");
     }
 }
