@@ -256,7 +256,7 @@ impl World {
     }
 
     /// Cuts the connections between a machine and the other nodes; clients still reach it.
-    fn cut_off(&mut self, machine: Machine) {
+    pub fn cut_off(&mut self, machine: Machine) {
         note!("machine {machine} is cut off");
         let nodes = self.clients.nodes.clone();
         let others = nodes.iter().filter(|other| **other != machine);

@@ -133,7 +133,7 @@ impl Positions {
 
     /// Returns a group that has just read one of these topics at the source. Its next commits would not be copied.
     pub(super) fn last_reader(&self, now: Uptime, topics: &[&Arc<Topic>]) -> Option<&String> {
-        let is_recent = |at: &Uptime| *at <= now && now.ms_since(*at) < READING_MS;
+        let is_recent = |at: &Uptime| now.ms_since(*at) < READING_MS;
         let reads = |group: &Group| topics.iter().any(|it| group.read_at.get(it.name.as_str()).is_some_and(is_recent));
         self.0.iter().find(|(_, group)| reads(group)).map(|(name, _)| name)
     }

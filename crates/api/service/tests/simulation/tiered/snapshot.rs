@@ -12,7 +12,7 @@ pub fn read_meanwhile(world: &mut World) {
     let node = run.world.hosts[index].entrance().unwrap();
     let away = partition(&node, KEPT).unwrap();
     let (from, machine) = (away.watermarks().committed, run.world.hosts[index].machine);
-    run.world.network.state().cuts.extend((1..=3).flat_map(|other| [(machine, other), (other, machine)]));
+    run.world.cut_off(machine);
     let beyond_its_log = || away.watermarks().log_end.saturating_add(3);
     run.until("uploads_resume", |world| {
         replicas(world, KEPT).filter(|replica| replica.is_remote(beyond_its_log())).count() == 2
