@@ -141,6 +141,7 @@ impl Partitions {
         for index in self.woken.take() {
             self.make_due(index);
         }
+        let dropped_bytes = &mut 0;
         while let Some(index) = self.due.pop_front() {
             let Some(Some(partition)) = self.all.get_mut(index) else { continue };
             partition.is_due = false;
@@ -149,7 +150,8 @@ impl Partitions {
             }
             let other_bytes = self.bytes.saturating_sub(partition.bytes());
             let other_downloads = self.downloads.saturating_sub(partition.downloads());
-            partition.read(limits, Turn { index, woken: &self.woken, other_bytes, other_downloads }, lookup).await;
+            let turn = Turn { index, woken: &self.woken, other_bytes, other_downloads, dropped_bytes };
+            partition.read(limits, turn, lookup).await;
             self.downloads = other_downloads + partition.downloads();
             self.bytes = other_bytes + partition.bytes();
             self.is_urgent |= partition.is_urgent();

@@ -19,13 +19,17 @@ const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
 /// The most partitions of a request that wait for the bucket. With more, the cache would evict records unread.
 const DOWNLOADS_MAX: usize = 16;
 
+/// After reading this many bytes that did not fit, a request takes its answer for full. Each read verifies a whole batch,
+/// and thousands of partitions may be waiting with one.
+const DROPPED_BYTES_MAX: usize = 256 << 10;
+
 /// The place of a partition in its request, and what the other partitions have taken.
-#[derive(Clone, Copy)]
 pub(super) struct Turn<'a> {
     pub(super) index: usize,
     pub(super) woken: &'a Arc<Woken>,
     pub(super) other_bytes: usize,
     pub(super) other_downloads: usize,
+    pub(super) dropped_bytes: &'a mut usize,
 }
 
 pub(super) struct Partition {
@@ -53,6 +57,11 @@ struct Source {
 }
 
 impl Source {
+    fn has_local_records(&self) -> bool {
+        let marks = self.replica.handle.watermarks();
+        (marks.log_start..marks.committed).contains(&self.from) && !self.replica.handle.is_remote(self.from)
+    }
+
     fn without_records(&self) -> ReadResult {
         let Self { replica, from, .. } = self;
         let (last_stable, marks) = (replica.handle.last_stable(), replica.handle.watermarks());
@@ -128,7 +137,7 @@ impl Partition {
     async fn try_read(
         &mut self,
         Limits { bytes_max: allowed, view, nearby }: Limits<'_>,
-        Turn { index, woken, other_bytes, other_downloads }: Turn<'_>,
+        Turn { index, woken, other_bytes, other_downloads, dropped_bytes }: Turn<'_>,
         lookup: &mut Lookup<'_>,
     ) -> Result<ReadResult, Rejection> {
         let source = self.take_source(lookup)?;
@@ -142,7 +151,9 @@ impl Partition {
         let bytes_max = self.wanted.bytes_max.min(bytes_left).min(limits::READ_BYTES_MAX);
         let request = ReadFrom { from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
         let is_first = other_bytes == 0 && allowed.is_some();
-        if (other_downloads >= DOWNLOADS_MAX || bytes_left == 0 && !is_first) && handle.is_remote(from) {
+        let skips_remote = other_downloads >= DOWNLOADS_MAX || bytes_left == 0 && !is_first;
+        let skips_local = *dropped_bytes >= DROPPED_BYTES_MAX && !is_first;
+        if skips_remote && handle.is_remote(from) || skips_local && source.has_local_records() {
             return Ok(self.source.insert(source).without_records());
         }
         let found = match handle.read_available(view, request).await {
@@ -162,6 +173,7 @@ impl Partition {
         if found.bytes <= bytes_left || is_first {
             return Ok(found);
         }
+        *dropped_bytes += found.bytes;
         Ok(ReadResult { batches: Vec::new(), bytes: 0, next_offset: from, aborted: Vec::new(), ..found })
     }
 

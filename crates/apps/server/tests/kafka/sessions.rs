@@ -192,6 +192,23 @@ fn partitions_take_turns_in_small_answers_and_a_quota_counts_them() {
 }
 
 #[test]
+fn a_full_answer_reads_no_more_batches_and_still_reports_errors() {
+    with_client(|mut client| {
+        client.create(TOPIC, 4);
+        let mut reader = Reader::new(client.another());
+        reader.fetch(&[(0, 0), (1, 0), (2, 0)]);
+        for (partition, bytes) in [(0, 300_000), (1, 300_000), (2, 1)] {
+            assert_eq!(client.produce(TOPIC, partition, batch(&[&vec![7; bytes]])).0, 0);
+        }
+        let mut fetch = |partitions| told(&reader.call(at(partitions).with_max_bytes(400_000)));
+        assert_eq!(fetch(&[]), [(0, 0, 1, true), (1, 0, 1, false), (2, 0, 1, false)]);
+        let next = fetch(&[(3, 9)]);
+        assert_eq!(next[..2], [(1, 0, 1, true), (2, 0, 1, true)]);
+        assert_eq!((next[2].0, next[2].1), (3, 1), "the offset is out of range");
+    });
+}
+
+#[test]
 fn the_end_of_a_transaction_wakes_a_reader_of_committed_records() {
     with_client(|mut client| {
         client.create(TOPIC, 1);
