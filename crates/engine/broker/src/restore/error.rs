@@ -25,6 +25,12 @@ pub enum RestoreError {
         /// What is wrong with it.
         reason: String,
     },
+    /// An object with the records of a compacted partition is missing or damaged.
+    #[error(
+        "the object {key} in the bucket cannot be read ({reason}): put a copy back, or delete it and restore again with \
+         --skip-damaged"
+    )]
+    DamagedCopy { key: String, reason: String },
     /// An intact object has a content that this version does not know.
     #[error("the state in the bucket cannot be read: {0}")]
     Format(#[from] DecodeError),
@@ -51,6 +57,17 @@ pub enum RestoreError {
     /// The data directory cannot be opened or written.
     #[error(transparent)]
     Disk(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl RestoreError {
+    /// Replaces the advice to delete records, which nobody can follow before the partition has a leader.
+    pub(super) fn of_copy(error: TierError) -> Self {
+        match error {
+            TierError::Missing { key } => Self::DamagedCopy { key, reason: "it is missing".to_owned() },
+            TierError::Damaged { key, reason } => Self::DamagedCopy { key, reason },
+            error => error.into(),
+        }
+    }
 }
 
 impl From<BucketError> for RestoreError {

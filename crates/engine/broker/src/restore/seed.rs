@@ -151,7 +151,7 @@ impl Seeding {
         let mut left = OffsetRange::new(seed.copied.start().unwrap_or(seed.end), seed.end);
         while !left.is_empty() {
             let read = stop.run_until_cancelled(folder.read(&seed.copied, left, READ_BYTES)).await;
-            let batches = read.ok_or(TierError::Stopped)??;
+            let batches = read.ok_or(TierError::Stopped)?.map_err(RestoreError::of_copy)?;
             left.start = batches.last().ok_or(TierError::NotListed(left.start))?.header.next_offset();
             let bytes = batches.iter().map(|stored| stored.batch.len() as u64).sum();
             let batches = batches.into_iter().map(|stored| (stored.batch, Some(stored.header.base_offset)));
