@@ -58,3 +58,13 @@ async fn nodes_that_stop_together_do_not_wait_to_hand_over_to_each_other() {
     }
     assert!(fastest < Duration::from_secs(5), "{fastest:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_of_a_topic_names_the_partitions_that_a_stopped_node_leaves_without_a_leader() {
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    cluster.start().await;
+    on(&cluster, 1, &["topic", "create", "orders", "-p", "3", "-r", "1"]).ok();
+    cluster.stop(3).await;
+    let alter = || on(&cluster, 1, &["topic", "alter", "orders", "-c", "retention.ms=1d"]).stderr;
+    until("the command warns", async || alter().contains("1 partition of topic orders cannot be used yet")).await;
+}
