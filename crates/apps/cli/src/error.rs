@@ -123,7 +123,7 @@ pub(crate) enum CliError {
     /// The node did not start.
     #[error(transparent)]
     Start(Box<StartError>),
-    #[error("the node stopped: {0}; all acknowledged records are on disk")]
+    #[error("the node stopped: {0}")]
     NodeFailed(NodeFailure),
     /// A bug in Highwater: the subcommand panicked.
     #[error("the command crashed: {0}")]

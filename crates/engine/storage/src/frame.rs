@@ -119,7 +119,7 @@ pub fn payload_bytes(bytes: &[u8]) -> Result<u32, FrameError> {
 }
 
 impl FrameHeader {
-    /// Reads the fields without checking the checksum, for frames that were verified before.
+    /// Reads the fields without checking the checksum.
     ///
     /// # Errors
     /// When the fields are invalid, or `bytes` is shorter than [`FRAME_HEADER_BYTES`].

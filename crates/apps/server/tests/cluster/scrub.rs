@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_broker::scrub::ScrubCounts;
-use highwater_client::NewTopic;
+use highwater_client::{NewTopic, Position};
 use highwater_metadata::Topic;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::testing::read_file;
 use highwater_storage::{LogKey, ScrubProgress, inspect};
 use highwater_tests::cluster::damage::flip_bit;
-use highwater_types::TopicName;
+use highwater_types::{PartitionId, Timestamp, TopicName};
 
 use super::harness::{Cluster, Wire, run, until};
 
@@ -123,6 +123,22 @@ fn without_the_check_a_reader_of_damaged_records_waits_for_their_repair() {
         cluster.until_caught_up(&topic, 0).await;
         assert!(cluster.read_all(&topic, 0).await == values());
         assert!((1..=3).all(|number| counts(&cluster, number).checked_bytes == 0));
+        kill_all(&mut cluster).await;
+    });
+}
+
+#[test]
+fn a_lookup_by_time_has_damage_repaired_that_came_after_the_records_were_read() {
+    run(async {
+        let (mut cluster, topic) = start(3, "0").await;
+        fill(&cluster, &topic).await;
+        assert!(cluster.read_all(&topic, 0).await == values());
+        let leader = cluster.leader(&topic, 0).await;
+        damage(&cluster, leader, &topic, 1);
+        let first = [(PartitionId::new(0), Position::Timestamp(Timestamp::from_ms(0)))];
+        let found = cluster.client().await.admin().lookup_offsets("orders", &first).await.unwrap();
+        assert_eq!(found[0].offset.get(), 0);
+        until("it is repaired", async || counts(&cluster, leader).repaired == 1).await;
         kill_all(&mut cluster).await;
     });
 }

@@ -270,9 +270,7 @@ impl Reader {
                 Ok(None)
             }
             Err(highwater_storage::ReadError::Corrupt(damage)) => {
-                if self.stop.run_until_cancelled(crate::scrub::await_repair(&self.replica, &damage)).await
-                    != Some(false)
-                {
+                if self.await_repair(&damage).await? {
                     return Box::pin(self.stored(wanted, bytes_max, valid)).await;
                 }
                 match self.uploaded().contains(wanted.start) {
@@ -282,6 +280,11 @@ impl Reader {
             }
             batches => batches.map(Some).map_err(|error| read_error(error, valid)),
         }
+    }
+
+    /// Reports damage, and returns whether it was repaired in time.
+    async fn await_repair(&self, damage: &highwater_storage::log::Corrupt) -> Result<bool, ReadError> {
+        self.stop.run_until_cancelled(crate::scrub::await_repair(&self.replica, damage)).await.ok_or(ReadError::Stopped)
     }
 
     /// Reads batches from the log, with the outcomes of their transactions.
@@ -368,6 +371,11 @@ impl Reader {
             let (log, times) = (self.log.clone(), times.clone());
             // The lookup may have to read and decompress a batch.
             let found = self.cold.run(move || log.find_timestamp(times, valid.start, valid.end)).await?;
+            if let Err(highwater_storage::ReadError::Corrupt(damage)) = &found
+                && self.await_repair(damage).await?
+            {
+                continue;
+            }
             // Neither search has seen a segment that was removed between them.
             if self.log.state().log_start == local_start {
                 return found.map_err(|error| read_error(error, valid));

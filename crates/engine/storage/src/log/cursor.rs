@@ -1,12 +1,12 @@
 //! Cursor over the frames in a segment's map.
 //!
-//! Owns: the checks that a frame must pass before it is served. Never: reads beyond the given end, or reads the
-//! records of a plausible frame again that was already verified.
+//! Owns: the checks that a frame must pass before it is served. Never: reads beyond the given end, or trusts an
+//! earlier verification: the kernel may have read the page from the disk again.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::batch::{self, BatchHeader};
+use highwater_types::batch::BatchHeader;
 use highwater_types::{EntryId, LogIndex, Offset, Timestamp};
 
 use super::error::{Corrupt, CorruptCause, ReadError};
@@ -82,21 +82,16 @@ impl<'segment> Cursor<'segment> {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
-    /// Returns whether the next frame, which begins `rest`, can be served without verifying it. The disk may have damaged
-    /// even a trusted frame. The checksum of its batch shows that to a reader, but it does not cover the offsets, and no
-    /// reader checks a batch that is skipped.
-    fn needs_no_checksum(&self, frame: &FrameHeader, rest: &[u8]) -> bool {
-        if !self.segment.is_trusted(self.position, self.position + frame.aligned_bytes()) {
-            return false;
-        }
-        if frame.kind != EntryKind::Data {
-            return frame.record_count == 0;
-        }
-        BatchHeader::read(rest.get(FRAME_HEADER_BYTES..).unwrap_or_default()).is_ok_and(|batch| {
-            let is_in_place = batch.base_offset == self.offset && batch.last_offset_delta + 1 == frame.record_count;
-            let is_delivered = batch.record_count > 0 && !batch.is_control;
-            is_in_place && is_delivered && batch.total_bytes == frame.payload_bytes as usize
-        })
+    fn rest(&self) -> &[u8] {
+        let from = usize::try_from(self.position - self.start).unwrap_or(usize::MAX);
+        self.bytes.get(from..).unwrap_or_default()
+    }
+
+    /// Returns the header of the next frame without verifying it, so that a read can end before it pays for a frame that
+    /// does not fit.
+    pub(super) fn peek(&self) -> Option<FrameHeader> {
+        self.view.will_touch(self.position..self.end.min(self.position + FRAME_HEADER_BYTES as u64));
+        FrameHeader::read(self.rest()).ok()
     }
 
     /// Returns the next frame; `None` at the end.
@@ -105,16 +100,10 @@ impl<'segment> Cursor<'segment> {
         if self.position >= self.end {
             return Ok(None);
         }
-        let from = usize::try_from(self.position - self.start).unwrap_or(usize::MAX);
-        let rest = self.bytes.get(from..).unwrap_or_default();
-        self.view.will_touch(self.position..self.position + (FRAME_HEADER_BYTES + batch::HEADER_BYTES) as u64);
-        let header = FrameHeader::read(rest);
-        let trusted = header.is_ok_and(|header| self.needs_no_checksum(&header, rest));
-        if let (Ok(header), false) = (&header, trusted) {
+        if let Some(header) = self.peek() {
             self.view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
         }
-        let header = if trusted { header } else { FrameHeader::verify_padded(rest, self.segment.salt) };
-        let header = header.map_err(|error| match error {
+        let header = FrameHeader::verify_padded(self.rest(), self.segment.salt).map_err(|error| match error {
             FrameError::Newer(newer) => ReadError::NewerEntry { file: self.segment.path.to_path_buf(), newer },
             error => self.corrupt(CorruptCause::Frame(error)),
         })?;
@@ -130,9 +119,6 @@ impl<'segment> Cursor<'segment> {
             let joined = joined.filter(|joined| joined.next_offset == frame.next_offset());
             frame.joined = Some(joined.ok_or_else(|| self.corrupt(CorruptCause::NotJoined))?);
         }
-        if !trusted {
-            self.segment.note_verified(self.position, frame.end());
-        }
         self.position = frame.end();
         self.index = frame.last().index.next();
         self.offset = frame.next_offset();
@@ -142,7 +128,6 @@ impl<'segment> Cursor<'segment> {
     /// Returns the payload of a frame that this cursor has read.
     pub(super) fn payload(&self, frame: &Frame) -> Bytes {
         let from = frame.position + FRAME_HEADER_BYTES as u64;
-        self.view.will_touch(from..frame.end());
         self.within(from, u64::from(frame.header.payload_bytes)).unwrap_or_default()
     }
 

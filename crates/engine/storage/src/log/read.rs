@@ -3,7 +3,7 @@
 //! Owns: finding the first frame and reading on from there. Never: takes the writer's lock, or copies a payload.
 //!
 //! A read costs a binary search over the segments, one over the index of a segment, and a scan of at most one index
-//! interval of frame headers, in addition to the returned data. Only the binary searches depend on the size of the log.
+//! interval of frames, in addition to the returned data. Only the binary searches depend on the size of the log.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -47,6 +47,41 @@ impl View {
 
     fn from(&self, place: usize) -> impl Iterator<Item = &Arc<Segment>> {
         self.segments.iter().skip(place)
+    }
+
+    /// Reads for [`Log::read_batches`], from the next offset of `slices` on.
+    fn add_batches(&self, slices: &mut BatchSlices, below: Offset, bytes_max: usize) -> Result<(), ReadError> {
+        let from = slices.next_offset;
+        let Some(place) = self.holder_of_offset(from) else { return Ok(()) };
+        for segment in self.from(place) {
+            let mut cursor = cursor_near(segment, |point| point.offset <= from)?;
+            while let Some(frame) = cursor.next()? {
+                if frame.header.record_count == 0 || frame.next_offset() <= from {
+                    continue;
+                }
+                // A run has no records, so it can end wherever the reader has to stop.
+                let (end, payload_bytes) = match frame.joined {
+                    Some(joined) => (joined.next_offset.min(below), batch::HEADER_BYTES),
+                    None => (frame.next_offset(), frame.header.payload_bytes as usize),
+                };
+                let is_full = !slices.batches.is_empty() && slices.bytes + payload_bytes > bytes_max;
+                if end > below || end <= frame.base_offset.max(from) || is_full {
+                    return Ok(());
+                }
+                slices.is_cold |= self.is_cold(segment, from);
+                slices.batches.extend(match frame.joined {
+                    Some(joined) => joined.batch(frame.header.id.term, OffsetRange::new(frame.base_offset, end)),
+                    None => Some(cursor.payload(&frame)),
+                });
+                slices.bytes += payload_bytes;
+                slices.next_offset = end;
+                let next = cursor.peek().filter(|next| next.kind == EntryKind::Data);
+                if end == below || slices.bytes + next.map_or(0, |next| next.payload_bytes as usize) > bytes_max {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether reading a segment from an offset on may have to wait for the disk. Does not query the kernel: recent
@@ -171,6 +206,9 @@ impl Log {
                 entries.push(Entry { id, ..cursor.entry(&frame) });
                 bytes += payload_bytes;
                 next = frame.last().index.next();
+                if next >= below || bytes + cursor.peek().map_or(0, |next| next.payload_bytes as usize) > bytes_max {
+                    return Ok(entries);
+                }
             }
         }
         Ok(entries)
@@ -180,37 +218,16 @@ impl Log {
     /// `bytes_max` bytes. The first batch is returned even if it is larger.
     ///
     /// # Errors
-    /// When `from` is not in the log, or a segment is damaged or unreadable.
+    /// When `from` is not in the log, a segment is unreadable, or damage precedes the end of the first batch.
     pub fn read_batches(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<BatchSlices, ReadError> {
         let view = self.inner.view();
         self.inner.check_offset(&view, from)?;
         let mut slices = BatchSlices { next_offset: from, ..BatchSlices::default() };
-        let Some(place) = view.holder_of_offset(from) else { return Ok(slices) };
-        for segment in view.from(place) {
-            let mut cursor = cursor_near(segment, |point| point.offset <= from)?;
-            while let Some(frame) = cursor.next()? {
-                if frame.header.record_count == 0 || frame.next_offset() <= from {
-                    continue;
-                }
-                // A run has no records, so it can end wherever the reader has to stop.
-                let (end, payload_bytes) = match frame.joined {
-                    Some(joined) => (joined.next_offset.min(below), batch::HEADER_BYTES),
-                    None => (frame.next_offset(), frame.header.payload_bytes as usize),
-                };
-                let is_full = !slices.batches.is_empty() && slices.bytes + payload_bytes > bytes_max;
-                if end > below || end <= frame.base_offset.max(from) || is_full {
-                    return Ok(slices);
-                }
-                slices.is_cold |= view.is_cold(segment, from);
-                slices.batches.extend(match frame.joined {
-                    Some(joined) => joined.batch(frame.header.id.term, OffsetRange::new(frame.base_offset, end)),
-                    None => Some(cursor.payload(&frame)),
-                });
-                slices.bytes += payload_bytes;
-                slices.next_offset = end;
-            }
+        match view.add_batches(&mut slices, below, bytes_max) {
+            // The next read begins at the damage, and reports it.
+            Err(ReadError::Corrupt(_)) if !slices.batches.is_empty() => Ok(slices),
+            added => added.map(|()| slices),
         }
-        Ok(slices)
     }
 
     /// Returns the offset and timestamp of the first record at or after offset `from` and below offset `below` whose

@@ -4,7 +4,7 @@
 //! disk error for damage, or drops entries that may have been acknowledged.
 //!
 //! For sealed segments, recovery checks only the headers against the manifest; their frames are verified when they are
-//! first read. The open segment is read to its end (see `scan`), unless the log was closed cleanly.
+//! read. The open segment is read to its end (see `scan`), unless the log was closed cleanly.
 
 mod draft;
 mod last;
@@ -279,11 +279,10 @@ fn share(place: &Place<'_>, opened: Opened, last: Option<LastSegment>) -> Segmen
     let end = last.as_ref().map_or(opened.facts.end, |last| last.end);
     let mut segment = Segment::sealed(place.disk, &opened.path, opened.found, end, options.index_interval_bytes);
     if let Some(last) = last {
-        segment.verified_through = last.verified_through.into();
         segment.index = Slot::new(last.index);
         if last.is_active {
             segment.map_bytes = options.segment_bytes_max.max(end.position);
-            (segment.written_from, segment.written_from_offset) = (end.position, end.next_offset);
+            segment.written_from_offset = end.next_offset;
             segment.is_sealed = false.into();
         }
     }

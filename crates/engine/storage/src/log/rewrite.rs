@@ -143,7 +143,7 @@ impl Inner {
         self.while_open(|| file.write_piece().and_then(|()| files::sync_dir(&*self.disk, &self.dir)))?;
         let (index, end) = (std::mem::take(&mut file.index), file.end);
         let mut new = Segment::sealed(&self.disk, &file.path, file.found.clone(), end, file.interval_bytes);
-        (new.index, new.verified_through) = (Slot::new(Some(index)), end.position.into());
+        new.index = Slot::new(Some(index));
         if let Some(at) = old.last().and_then(|last| last.appended_at()) {
             new.note_append(at);
         }

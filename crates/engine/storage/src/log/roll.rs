@@ -260,7 +260,7 @@ impl Inner {
         let found = FoundHeader { header, first_position: position, salt: encoded.salt };
         let mut segment = Segment::sealed(&self.disk, &space.path, found, end, options.index_interval_bytes);
         segment.map_bytes = limit;
-        (segment.written_from, segment.written_from_offset) = (0, Offset::ZERO);
+        segment.written_from_offset = Offset::ZERO;
         segment.is_sealed = false.into();
         segment.index = Slot::new(Some(Index::default()));
         // A rewrite may have taken a higher number since the file was prepared.

@@ -1,16 +1,11 @@
 //! A segment as readers use it: its header, map, readable end, and index.
 //!
-//! Owns: mapping the file, publishing the end, and tracking which frames were verified. Never: writes frames.
-//!
-//! ```text
-//!   0        first frame          verified through     written from            end
-//!   | header | verified            | not yet verified  | written by this process |   (allocated)
-//! ```
+//! Owns: mapping the file, and publishing the end. Never: writes frames.
 //!
 //! Invariants:
 //! - Bytes below the published end do not change. The end moves forward with each append. Only a truncation moves it
 //!   back, and the bytes that it cuts off are never overwritten.
-//! - A frame is served only if this process wrote it or has verified its checksum.
+//! - A frame is served only through a [`Cursor`], which verifies its checksum.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -62,16 +57,12 @@ pub(super) struct Segment {
     end: RwLock<SegmentEnd>,
     /// `None` until the first lookup, and after the index was released.
     pub(super) index: Slot<Index>,
-    /// End of the frames that were verified.
-    pub(super) verified_through: AtomicU64,
-    /// Position from which on this process writes; `u64::MAX` if it does not.
-    pub(super) written_from: u64,
-    /// The offset of the first record at or after that position.
+    /// The offset from which on this process writes; [`Offset::MAX`] if it does not.
     pub(super) written_from_offset: Offset,
     /// When this process last appended to the segment, in milliseconds since 1970; [`NEVER`] if it did not.
     appended_ms: AtomicI64,
     pub(super) is_sealed: AtomicBool,
-    /// The first damage that was noted. From then on every read verifies its frames.
+    /// The first damage that was noted.
     pub(super) damage: OnceLock<Box<RwLock<DamagedSegment>>>,
 }
 
@@ -90,7 +81,7 @@ impl Mapped for Index {
 const NEVER: i64 = i64::MIN;
 
 impl Segment {
-    /// Creates a sealed segment that ends at `end`. None of its frames were verified.
+    /// Creates a sealed segment that ends at `end`.
     pub(super) fn sealed(
         disk: &Arc<dyn Disk>,
         path: &Arc<Path>,
@@ -112,8 +103,6 @@ impl Segment {
             readable: end.position.into(),
             end: RwLock::new(end),
             index: Slot::new(None),
-            verified_through: first_position.into(),
-            written_from: u64::MAX,
             written_from_offset: Offset::MAX,
             appended_ms: NEVER.into(),
             is_sealed: true.into(),
@@ -212,18 +201,6 @@ impl Segment {
         if let Ok(view) = self.view() {
             let _same = self.last_view.set(view);
         }
-    }
-
-    /// Returns whether the frame from `position` to `end` needs no checksum verification.
-    pub(super) fn is_trusted(&self, position: u64, end: u64) -> bool {
-        self.damage.get().is_none()
-            && (position >= self.written_from || end <= self.verified_through.load(Ordering::Acquire))
-    }
-
-    /// Records that the frame from `position` to `end` is valid. Only has an effect if the frame follows the part that
-    /// was verified before, so a reader that skips frames verifies its frames every time.
-    pub(super) fn note_verified(&self, position: u64, end: u64) {
-        let _not_next = self.verified_through.compare_exchange(position, end, Ordering::AcqRel, Ordering::Acquire);
     }
 
     /// Returns the last indexed frame for which `at_or_before` is true; the first frame if there is none.

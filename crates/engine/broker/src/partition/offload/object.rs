@@ -51,7 +51,7 @@ impl Reader {
             let from = next;
             self.log.populate(from, READ_BYTES);
             for stored in self.read_local(OffsetRange::new(from, range.end), READ_BYTES).map_err(ReadError::Storage)? {
-                // The log checks a frame only once, and this copy will outlive those of all replicas.
+                // The batch may have been damaged before it got its frame, and this copy will outlive all others.
                 if !batch::verify_crc(&stored.batch) {
                     return Err(OffloadError::Damaged(next));
                 }

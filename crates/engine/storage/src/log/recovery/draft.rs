@@ -64,12 +64,12 @@ impl Draft {
         };
         let (version, payload) = (manifest.version(), manifest.encode());
         let listing = sealed_file::write_unsynced(disk, &folder.join(MANIFEST), FileKind::Manifest, version, &payload)?;
-        let (index, verified_through, unsure) = (Some(index), end.position, end.position..end.position);
+        let (index, unsure) = (Some(index), end.position..end.position);
         Ok(Self {
             files: [DirtyFile { path, file }, listing],
             manifest,
             segment: Opened { facts, path: NUMBER.segment_path(place.dir).into(), found, file_bytes: synced_space },
-            last: LastSegment { end, membership, index, verified_through, is_active: true, unsure, synced_space },
+            last: LastSegment { end, membership, index, is_active: true, unsure, synced_space },
         })
     }
 

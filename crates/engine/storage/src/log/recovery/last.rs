@@ -28,7 +28,6 @@ pub(super) struct LastSegment {
     pub(super) end: SegmentEnd,
     pub(super) membership: Option<MembershipEntry>,
     pub(super) index: Option<Index>,
-    pub(super) verified_through: u64,
     pub(super) is_active: bool,
     /// Position range of valid entries that may not be durable.
     pub(super) unsure: Range<u64>,
@@ -52,17 +51,8 @@ pub(super) fn recover_last(
     let saved = if report.was_clean && is_active { saved_index(place, last) } else { None };
     if report.was_clean && (saved.is_some() || !is_active) {
         let membership = membership_at(&mut window, last, &mark)?;
-        let verified_through = last.found.first_position;
         let unsure = mark.position..mark.position;
-        return Ok(LastSegment {
-            end: mark,
-            membership,
-            index: saved,
-            verified_through,
-            is_active,
-            unsure,
-            synced_space: 0,
-        });
+        return Ok(LastSegment { end: mark, membership, index: saved, is_active, unsure, synced_space: 0 });
     }
     // A scan is also needed after a clean close, if something was written later (and never acknowledged) or the index
     // is missing.
@@ -102,7 +92,6 @@ fn finish_scan(last: &Opened, found: Scan, report: &mut RecoveryReport) -> Resul
         end,
         membership,
         index: Some(found.index),
-        verified_through: end.position,
         is_active,
         unsure: durable_position..end.position,
         synced_space: 0,

@@ -432,26 +432,22 @@ fn an_offset_that_is_damaged_is_never_served_by_a_jump() {
 }
 
 #[test]
-fn damage_to_the_headers_of_a_trusted_frame_hides_no_batch_and_moves_none() {
+fn every_flipped_bit_is_found_in_frames_that_this_process_has_written_and_read() {
     let disk = SimDisk::new(1);
     let running = open(&disk).unwrap();
     append(&running, 0..3);
-    let outline = |batch: &bytes::Bytes| {
-        let header = highwater_types::batch::BatchHeader::read(batch).ok()?;
-        Some((header.base_offset, header.next_offset(), header.record_count == 0, header.is_control, batch.len()))
-    };
-    let read = || {
-        let slices = running.log.read_batches(Offset::ZERO, running.log.state().log_end, usize::MAX).ok()?;
-        Some((slices.batches.iter().map(outline).collect::<Vec<_>>(), slices.next_offset))
-    };
-    let (written, path) = (read().unwrap(), &segments(&disk)[0]);
-    let headers = (crate::frame::FRAME_HEADER_BYTES + highwater_types::batch::HEADER_BYTES) as u64;
-    for frame in inspect::segment(&disk, path).unwrap().map(Result::unwrap).collect::<Vec<_>>() {
-        for (byte, bit) in (0..headers).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
-            disk.flip_bit(path, frame.position + byte, bit).unwrap();
-            assert!(read().is_none_or(|served| served == written), "bit {bit} of byte {byte}: {:?}", read());
-            disk.flip_bit(path, frame.position + byte, bit).unwrap();
-            assert_eq!(read().as_ref(), Some(&written));
+    let read = |from| running.log.read_batches(from, Offset::MAX, usize::MAX).map(|slices| slices.batches);
+    let (written, path) = (read(Offset::ZERO).unwrap(), &segments(&disk)[0]);
+    let second = inspect::segment(&disk, path).unwrap().nth(1).unwrap().unwrap();
+    for (byte, bit) in (0..second.header.unwrap().frame_bytes()).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+        disk.flip_bit(path, second.position + byte, bit).unwrap();
+        let from = Offset::ZERO.saturating_add(1);
+        let lookup = running.log.find_timestamp(Timestamp::from_ms(0)..=Timestamp::MAX, from, Offset::MAX);
+        for error in [read(from).err(), read_all(&running.log).err(), lookup.err()] {
+            assert!(matches!(error, Some(ReadError::Corrupt(_))), "bit {bit} of byte {byte}: {error:?}");
         }
+        assert_eq!(read(Offset::ZERO).unwrap(), written[..1], "the batch before it is served");
+        disk.flip_bit(path, second.position + byte, bit).unwrap();
     }
+    assert_eq!(read(Offset::ZERO).unwrap(), written);
 }
