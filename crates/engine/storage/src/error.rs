@@ -13,6 +13,11 @@ pub const REPLACE_THE_NODE: &str = "do not replace it with an older copy, which 
      acknowledgements: replace this node with a new one (docs/operate/recovery.md, \"A node lost its data\"). In a cluster of one \
      node, or for a log without replicas, `highwater recover logs` continues with what is intact";
 
+/// Advice for a damaged segment. Ends an error message.
+pub const REPAIR_THE_LOG: &str = "do not replace it with an older copy. If the node has stopped, restart it: it repairs a log \
+     from its other replicas. For a log without replicas, `highwater recover logs` continues with what is intact \
+     (docs/operate/recovery.md, \"A disk damaged something\")";
+
 /// Returns whether a file was not opened because too many are open.
 pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use highwater_storage::{Log, LogKey, LogOptions, REPLACE_THE_NODE};
+use highwater_storage::{Log, LogKey, LogOptions, REPAIR_THE_LOG, REPLACE_THE_NODE};
 use highwater_types::{EntryId, LogIndex};
 
 use super::{Result, StoppedNode};
@@ -66,5 +66,7 @@ fn read_all(log: &Log, seen: Option<EntryId>) -> std::result::Result<bool, Check
 
 /// Describes damage without the advice that has led the operator here.
 fn damaged(damage: &dyn Display) -> Condition {
-    Condition::Damaged(damage.to_string().trim_end_matches(REPLACE_THE_NODE).trim_end_matches("; ").to_owned())
+    let text = damage.to_string();
+    let without_advice = text.trim_end_matches(REPLACE_THE_NODE).trim_end_matches(REPAIR_THE_LOG);
+    Condition::Damaged(without_advice.trim_end_matches("; ").to_owned())
 }

@@ -7,13 +7,13 @@ use highwater_types::{EntryId, LogIndex, Offset, OffsetRange, Term};
 use thiserror::Error;
 
 use super::segment_header::{SEGMENT_VERSION, SegmentHeaderError};
-use crate::error::{FileError, REPLACE_THE_NODE};
+use crate::error::{FileError, REPAIR_THE_LOG, REPLACE_THE_NODE};
 use crate::frame::{FrameError, NewerFrame};
 use crate::poison::Poisoned;
 
 /// Damage to bytes of a segment that were durable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{} is damaged at byte {position}: {cause}; {REPLACE_THE_NODE}", file.display())]
+#[error("{} is damaged at byte {position}: {cause}; {REPAIR_THE_LOG}", file.display())]
 pub struct Corrupt {
     /// The segment.
     pub file: PathBuf,
