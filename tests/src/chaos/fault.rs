@@ -202,7 +202,12 @@ async fn flip_bit(scene: &mut Scene, node: u64, dice: &mut Dice) {
         }
     }
     scene.hold_fault(Duration::ZERO).await;
-    scene.cluster.start_one(node).await;
+    scene.cluster.spawn(node);
+    // The start reads a sealed segment if it has to apply entries from it.
+    if let Err(why) = scene.cluster.try_ready(node).await {
+        assert!(!scene.cluster.is_alive(node), "node {node} {why}; its log: {}", scene.cluster.log_tail(node));
+        scene.revive().await;
+    }
     // Raft cannot survive two damaged replicas out of three, so each is repaired before the next fault.
     scene.repair().await;
 }
