@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use highwater_broker::partition::{Acks, Conditions, PartitionHandle};
+use highwater_broker::partition::{Acks, AppendError, Conditions, PartitionHandle};
 use highwater_client::NewTopic;
 use highwater_metadata::Topic;
 use highwater_runtime::clock::Clock;
@@ -13,27 +13,45 @@ use highwater_storage::disk::os::OsDisk;
 use highwater_storage::log::manifest::Tail;
 use highwater_storage::{LogKey, inspect};
 use highwater_tests::wait::Deadline;
-use highwater_types::TopicName;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ValidBatch};
+use highwater_types::{Offset, TopicName};
 
 use super::harness::{Cluster, Wire, until, with_three};
 
 const KEYS: u64 = 1_000;
 const IN_FLIGHT: usize = 4_000;
+const ELECTIONS_MAX: usize = 10;
 
-/// Stores each update as a batch of its own. It goes to the partition directly, because requests would take most of the
-/// time and leave the same log.
-async fn update(handle: &PartitionHandle, updates: u64) {
+/// Stores each update that the log lacks as a batch of its own, at the offset with its number. It goes to the partition
+/// directly, because requests would take most of the time and leave the same log.
+async fn update(handle: &PartitionHandle, updates: u64) -> Result<(), AppendError> {
     let (clock, mut tickets) = (Clock::system(), VecDeque::new());
-    for number in 0..updates {
+    for number in handle.watermarks().log_end.get()..updates {
         let (mut batch, key) = (BatchBuilder::new(Compression::None), (number % KEYS).to_string());
         batch.append(clock.now(), Some(key.as_bytes()), Some(number.to_string().as_bytes()), NO_HEADERS).unwrap();
         let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap();
-        tickets.push_back(handle.append_from(Conditions::default(), batch, Acks::Quorum, None).await.unwrap());
+        let conditions = Conditions { at: Offset::new(number), ..Conditions::default() };
+        tickets.push_back(handle.append_from(conditions, batch, Acks::Quorum, None).await?);
         while tickets.len() > if number + 1 == updates { 0 } else { IN_FLIGHT } {
-            tickets.pop_front().unwrap().await.unwrap();
+            tickets.pop_front().unwrap().await?;
         }
     }
+    Ok(())
+}
+
+/// Returns the node that has stored the last update. A node that waits a second for the CPU causes an election.
+async fn update_at_each_leader(cluster: &Cluster, topic: &Topic, updates: u64) -> usize {
+    for _ in 0..ELECTIONS_MAX {
+        let leader = cluster.leader(topic, 0).await;
+        match update(&cluster.handle(leader, topic, 0).unwrap(), updates).await {
+            Ok(()) => return leader,
+            Err(error @ (AppendError::NotLeader { .. } | AppendError::OutcomeUnknown | AppendError::OutOfTurn)) => {
+                report(format!("node {leader}: {error}"));
+            }
+            Err(error) => panic!("node {leader}: {error}"),
+        }
+    }
+    panic!("the leader has changed {ELECTIONS_MAX} times")
 }
 
 /// Returns the number of segments, the bytes of their entries and the length of their files; `None` while one is open or
@@ -73,11 +91,10 @@ fn stays_small(updates: u64) {
         let name = TopicName::new("prices").unwrap();
         cluster.until_image(1, "the topic is known", |image| image.topic(&name).is_some()).await;
         let topic = cluster.server(1).node().router().topic(&name).unwrap();
-        let leader = cluster.leader(&topic, 0).await;
-        let away = leader % 3 + 1;
+        let away = cluster.leader(&topic, 0).await % 3 + 1;
         cluster.kill(away).await;
         let began = Instant::now();
-        update(&cluster.handle(leader, &topic, 0).unwrap(), updates).await;
+        let leader = update_at_each_leader(cluster, &topic, updates).await;
         report(format!("{updates} updates of {KEYS} keys: {:.1?}", began.elapsed()));
         let is_compacted = || cluster.handle(leader, &topic, 0).unwrap().compacted_below().get() == updates;
         until("the leader has compacted all", async || is_compacted()).await;
