@@ -43,6 +43,14 @@ pub(crate) struct Limits<'a> {
     pub(crate) nearby: Option<&'a Nearby<'a>>,
 }
 
+/// Returns which of `count` partitions is read first. The golden ratio spreads the turns evenly, and unlike a step of one
+/// it cannot combine with the rotation of a client, or with the turns of other clients, into a step that skips partitions.
+fn first_in_turn(turn: usize, count: usize) -> usize {
+    const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
+    let fraction = u128::from((turn as u64).wrapping_mul(GOLDEN_RATIO));
+    usize::try_from((fraction * count as u128) >> u64::BITS).unwrap_or(0)
+}
+
 /// The partitions of a request, or of a session.
 #[derive(Default)]
 pub(crate) struct Partitions {
@@ -78,7 +86,7 @@ impl Partitions {
             all.extend(partitions.iter().map(|wanted| Some(Partition::new(Arc::clone(&topic), *wanted))));
         }
         let count = all.len();
-        let first = request.turn.checked_rem(count).unwrap_or(0);
+        let first = first_in_turn(request.turn, count);
         let mut partitions = Self { all, ..Self::default() };
         (first..count).chain(0..first).for_each(|index| partitions.make_due(index));
         partitions

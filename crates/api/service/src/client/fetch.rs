@@ -33,8 +33,8 @@ pub struct Fetch {
     pub wait: Duration,
     /// True to read only below the last stable offset.
     pub reads_committed: bool,
-    /// Counts the requests. The partition that is read first gets the largest share, so each request starts with another
-    /// one.
+    /// Counts the requests. The partition that is read first gets the largest share, so the partitions take turns at
+    /// that.
     pub turn: usize,
     /// The rack of the client, if it wants to read from a replica there.
     pub rack: Option<ReaderRack>,

@@ -191,6 +191,24 @@ fn partitions_take_turns_in_small_answers_and_a_quota_counts_them() {
     });
 }
 
+/// librdkafka has no sessions, and begins each request with the next partition.
+#[test]
+fn partitions_take_turns_also_if_the_client_rotates_them() {
+    with_client(|mut client| {
+        client.create(TOPIC, 4);
+        (0..4).for_each(|partition| write(&mut client, partition));
+        for step in 0..4 {
+            let mut served = [0; 4];
+            for round in 0..40 {
+                let rotated = [0, 1, 2, 3].map(|place| ((place + round * step) % 4, 0));
+                let answer = told(&client.call(12, &at(&rotated).with_max_bytes(1)));
+                answer.iter().filter(|told| told.3).for_each(|told| served[usize::try_from(told.0).unwrap()] += 1);
+            }
+            assert!(served.iter().all(|count| (5..=15).contains(count)), "a step of {step}: {served:?}");
+        }
+    });
+}
+
 #[test]
 fn a_full_answer_reads_no_more_batches_and_still_reports_errors() {
     with_client(|mut client| {
