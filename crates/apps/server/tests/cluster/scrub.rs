@@ -183,3 +183,22 @@ fn a_damaged_leader_fills_a_replica_that_was_away() {
         kill_all(&mut cluster).await;
     });
 }
+
+#[test]
+fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
+    run(async {
+        let (mut cluster, topic) = start(3, "0").await;
+        // The first probe of a new leader begins at entry 24, shortly before the last record of the first segment.
+        for byte in 1..=56 {
+            cluster.append(&topic, 0, &vec![byte; if (21..=26).contains(&byte) { 200_000 } else { 1 }]).await;
+        }
+        cluster.until_caught_up(&topic, 0).await;
+        cluster.stop_all().await;
+        (1..=3).for_each(|number| damage(&cluster, number, &topic, 25));
+        cluster.start_all().await;
+        cluster.append(&topic, 0, b"after").await;
+        cluster.until_caught_up(&topic, 0).await;
+        until_health(&cluster, "has sent an intact copy", true).await;
+        kill_all(&mut cluster).await;
+    });
+}

@@ -5,7 +5,6 @@
 //! happens only after a whole cluster was restored from backups of different times, or went on without this replica
 //! after a power loss.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -22,13 +21,13 @@ use crate::runtime::blocking;
 const REPAIR_PAUSE: Duration = Duration::from_millis(100);
 const REPAIR_PAUSES_MAX: u32 = 80;
 
-/// Gives the node time to repair entries before they are read for another replica, where damage stops this one.
-pub(super) async fn await_repair(log: &Log, indexes: Range<LogIndex>, bytes_max: usize) {
-    if log.last_sealed() < Some(indexes.start) {
+/// Gives the node time to repair the first entry for another replica, where damage stops this one.
+pub(super) async fn await_repair(log: &Log, index: LogIndex) {
+    if log.last_sealed() < Some(index) {
         return;
     }
     for _ in 0..REPAIR_PAUSES_MAX {
-        let Err(ReadError::Corrupt(damage)) = log.read_entries(indexes.start, indexes.end, bytes_max) else { return };
+        let Err(ReadError::Corrupt(damage)) = log.read_entries(index, index.next(), 0) else { return };
         if log.note_damage(&damage) != Some(RepairState::Due) {
             return;
         }

@@ -209,11 +209,22 @@ impl LogStore {
         })
     }
 
-    /// Returns the first entries of a range, as many as one request to another replica carries.
+    /// Returns the first entries of a range, as many as one request to another replica carries. Only damage to the first
+    /// one is an error: the probes of a leader carry old entries, which the other replica may not need.
     pub(super) fn for_replication(&self, mut next: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
         let (mut entries, mut count, mut bytes) = (Vec::new(), 0, 0);
         loop {
-            let read = self.read(next, below.min(next + REPLICATE_ENTRIES_MAX - count), REPLICATE_BYTES_MAX)?;
+            let end = LogIndex::new(below.min(next + REPLICATE_ENTRIES_MAX - count));
+            let read = match self.log.read_entries(LogIndex::new(next), end, REPLICATE_BYTES_MAX) {
+                Err(ReadError::Corrupt(damage)) => {
+                    self.log.note_damage(&damage);
+                    if !entries.is_empty() {
+                        return Ok(entries);
+                    }
+                    self.read(next, next + 1, 0)?
+                }
+                read => read.map_err(|error| self.unreadable(error))?,
+            };
             // A run uses up many indexes of a read, so there may be room for another read.
             let has_run = read.iter().any(|entry| entry.kind == EntryKind::Joined);
             entries.reserve(read.len());
@@ -361,8 +372,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         // A purged entry is an error here, not a gap.
-        let indexes = LogIndex::new(start)..LogIndex::new(end.min(start + REPLICATE_ENTRIES_MAX));
-        super::damage::await_repair(&self.log, indexes, REPLICATE_BYTES_MAX).await;
+        super::damage::await_repair(&self.log, LogIndex::new(start)).await;
         self.for_replication(start, end)
     }
 
