@@ -52,8 +52,8 @@ pub(crate) enum Cause {
     ConnectionBroke,
     /// The token with which the request began has expired or was revoked. The client may have a newer one.
     TokenEnded,
-    /// The records are only in the bucket, and were not read there.
-    Bucket,
+    /// The records are damaged, or they are only in the bucket and were not read there.
+    Unreadable,
 }
 
 impl ApiError {
@@ -81,9 +81,9 @@ impl ApiError {
         Self { cause: Some(cause), ..self }
     }
 
-    /// Returns whether a read of this node failed because of the bucket.
-    pub(crate) const fn is_of_bucket(&self) -> bool {
-        matches!(self.cause, Some(Cause::Bucket))
+    /// Returns whether a read of this node failed because of the bucket or of damage, so that it is worth waiting for.
+    pub(crate) const fn is_unreadable(&self) -> bool {
+        matches!(self.cause, Some(Cause::Unreadable))
     }
 
     /// Returns the failure of an invalid request.
@@ -167,7 +167,7 @@ impl From<ReadError> for ApiError {
         match error {
             ReadError::NotLeader { leader } => Self { leader, ..api_error },
             ReadError::OffsetOutOfRange { valid, .. } => api_error.with_valid(valid),
-            _ if error.is_of_bucket() => api_error.because(Cause::Bucket),
+            _ if error.is_of_these_records() => api_error.because(Cause::Unreadable),
             _ => api_error,
         }
     }

@@ -10,6 +10,7 @@ mod carried;
 mod cluster;
 mod conditions;
 mod consumer_members;
+mod damage;
 mod drivers;
 mod full_disks;
 mod health;
@@ -68,6 +69,7 @@ table! {
         promises::a_purge_takes_what_waits: [1, 3],
         conditions::a_full_disk_loses_nothing: [1, 3],
         full_disks::acks_purges_and_deletions_need_no_free_byte: [1, 3],
+        damage::work_goes_on_up_to_a_damaged_message_and_health_names_it: [1],
         conditions::added_partitions_hide_nothing: [1, 3],
         conditions::compacted_records_are_passed_over: [1, 3],
         conditions::only_committed_transactions_are_delivered: [1, 3],

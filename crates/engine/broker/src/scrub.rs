@@ -110,7 +110,14 @@ fn others(replica: &Replica) -> Vec<NodeId> {
 /// Reports damage that a read has found, and returns how far its repair has come. Where the segment cannot be repaired in
 /// place, [`Replica::report_damage`] decides about the whole log.
 pub(crate) async fn report(replica: &Replica, damage: &Corrupt) -> RepairState {
-    match replica.log().note_damage(damage).filter(|_| replica.feature_level() >= FeatureLevel::TWELVE) {
+    let mut noted = replica.log().note_damage(damage);
+    if noted.is_none() && others(replica).is_empty() {
+        // The only replica goes on, and damage is reported and remembered only for a sealed segment.
+        let log = replica.log().clone();
+        let _sealed_by_the_next_read = blocking(move || log.seal()).await;
+        noted = replica.log().note_damage(damage);
+    }
+    match noted.filter(|_| replica.feature_level() >= FeatureLevel::TWELVE) {
         None | Some(RepairState::PurgedElsewhere) => {
             replica.report_damage(&damage.to_string()).await;
             RepairState::Stuck

@@ -112,10 +112,10 @@ impl Partition {
         self.source.as_ref().map(|source| &source.replica)
     }
 
-    /// Returns whether the result is an error, or sends the client to another node. A damaged object is reported only
+    /// Returns whether the result is an error, or sends the client to another node. Damage is reported only
     /// after the wait, because clients ask again at once.
     pub(super) const fn is_urgent(&self) -> bool {
-        self.other_node.is_some() || matches!(&self.result, Some(Err(rejection)) if !rejection.error.is_of_bucket())
+        self.other_node.is_some() || matches!(&self.result, Some(Err(rejection)) if !rejection.error.is_unreadable())
     }
 
     /// Returns 1 if the partition waits for the bucket, and else 0.

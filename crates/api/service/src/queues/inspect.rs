@@ -140,7 +140,7 @@ impl LedPartition {
         let (mut described, config): (v1::QueuePartition, QueueConfig) = described.await?;
         if let Some(oldest) = described.oldest_offset.and_then(Offset::from_wire) {
             let stored = match read_in_time(&self.handle, &[oldest], AGE_WAIT).await {
-                Err(error) if error.is_of_bucket() => None,
+                Err(error) if error.is_unreadable() => None,
                 read => read?.0.get(&oldest).and_then(|record| record.timestamp_ms),
             };
             described.oldest_age_ms =

@@ -256,7 +256,7 @@ impl Mover {
             }
             match self.records.read(&self.queue, death.offset, &[]).await {
                 Ok(message) => bytes += self.add(&death, message),
-                Err(error) if !error.is_of_bucket() => return Err(error),
+                Err(error) if !error.is_unreadable() => return Err(error),
                 Err(_) => {
                     self.download = Some(self.queue.download(death.offset));
                     return Ok(Some(death.offset));

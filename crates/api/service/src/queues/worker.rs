@@ -56,7 +56,7 @@ pub struct Deliveries {
     pub permit: Option<BytePermit>,
     /// True if there are none because of a limit of messages in flight.
     pub is_over_limit: bool,
-    /// True if there are none because the next one has not arrived from the bucket.
+    /// True if there are none because the next one has not arrived from the bucket, or is damaged.
     pub awaits_bucket: bool,
     pub(super) bytes: usize,
 }

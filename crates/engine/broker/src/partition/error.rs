@@ -161,7 +161,7 @@ pub enum ReadError {
         valid: OffsetRange,
     },
     /// The log could not be read. Damaged data is never served.
-    #[error("the partition's log cannot be read at this offset")]
+    #[error("the partition's log {}", unreadable(.0))]
     Storage(#[source] highwater_storage::ReadError),
     /// The records are only in the bucket, and could not be read there.
     #[error(transparent)]
@@ -174,9 +174,10 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// Returns whether the bucket is the cause, so that records on disk can still be read.
-    pub const fn is_of_bucket(&self) -> bool {
-        matches!(self, Self::Bucket(_) | Self::Downloading)
+    /// Returns whether the bucket or damage is the cause. Other records can still be read, these may be readable later,
+    /// and health names a cause that lasts.
+    pub const fn is_of_these_records(&self) -> bool {
+        matches!(self, Self::Bucket(_) | Self::Downloading | Self::Storage(highwater_storage::ReadError::Corrupt(_)))
     }
 
     /// Returns the error code that clients act on.
@@ -195,6 +196,17 @@ impl ReadError {
     /// Returns whether the same read may succeed later.
     pub const fn is_retryable(&self) -> bool {
         self.code().is_retryable()
+    }
+}
+
+fn unreadable(error: &highwater_storage::ReadError) -> String {
+    match error {
+        highwater_storage::ReadError::Corrupt(damage) => format!(
+            "is damaged at byte {} of {}; 'highwater cluster health' says what to do",
+            damage.position,
+            damage.file.display()
+        ),
+        error => format!("cannot be read at this offset: {error}"),
     }
 }
 

@@ -161,7 +161,7 @@ impl PartitionHandle {
 
     /// Returns the queue messages at the `requested` offsets (sorted), in order, until they add up to `bytes_max`, and
     /// the number of offsets covered. Records that retention removed are missing. Unless `bucket_wait` is
-    /// [`Duration::MAX`], only the first offset is awaited, and an error of the bucket concerns that one.
+    /// [`Duration::MAX`], only the first offset is awaited, and damage or an error of the bucket concerns that one.
     pub async fn records_within(
         &self,
         requested: &[Offset],

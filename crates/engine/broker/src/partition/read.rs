@@ -236,7 +236,7 @@ impl Reader {
                 None => {
                     selection.result.is_downloaded = true;
                     match self.read_remote(wanted, bytes_max, self.patience(bucket_wait)).await {
-                        Err(error) if error.is_of_bucket() && wanted.start > from => break,
+                        Err(error) if error.is_of_these_records() && wanted.start > from => break,
                         batches => batches?,
                     }
                 }

@@ -52,7 +52,7 @@ impl Reader {
     }
 
     /// Does the same until the records add up to `bytes_max`; also returns the number of offsets covered. With a limit on
-    /// the wait for the bucket, only the first offset is awaited, and the result ends before a later one that has not arrived.
+    /// the wait for the bucket, only the first offset is awaited, and the result ends before a later one that is unreadable.
     pub(crate) async fn records_within(
         &self,
         requested: &[Offset],
@@ -70,7 +70,7 @@ impl Reader {
 
             let read = match self.read_messages(*first, self.read_size(left, record_bytes), uncommitted, wait).await {
                 Ok(read) => read,
-                Err(error) if may_stop && error.is_of_bucket() => break,
+                Err(error) if may_stop && error.is_of_these_records() => break,
                 Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > *first => {
                     left = after(left, valid.start);
                     continue;

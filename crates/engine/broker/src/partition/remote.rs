@@ -60,7 +60,7 @@ impl PartitionHandle {
         self.reader.catalog().spans.iter().map(|span| span.newest).max()
     }
 
-    /// Resolves when it is worth repeating a read that had an error of the bucket: with true when the batch at its
+    /// Resolves when it is worth repeating a read that failed for the bucket or for damage: with true when the batch at its
     /// offset has arrived, or else with false after a pause.
     pub fn download(&self, offset: Offset) -> BoxFuture<'static, bool> {
         let handle = self.clone();

@@ -59,7 +59,7 @@ pub(super) async fn scan(
             Scanned::Trimmed(valid.start)
         }
         // Health reports this once for all queue groups.
-        Err(RecordsError::Read(error)) if error.is_of_bucket() => Scanned::Nothing,
+        Err(RecordsError::Read(error)) if error.is_of_these_records() => Scanned::Nothing,
         Err(error) => {
             tracing::warn!(partition = reader.replica.group(), %group, offset = %wanted.start, %error,
                 "could not read the log for a queue group; retrying soon");

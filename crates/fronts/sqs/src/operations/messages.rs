@@ -68,7 +68,8 @@ impl Sqs {
         if reply.awaits_bucket {
             return Err(SqsError::new(
                 ErrorKind::ServiceUnavailable,
-                "The next message has not arrived from the bucket. Try again.",
+                "The next message has not arrived from the bucket, or is damaged. Try again, and see 'highwater cluster \
+                 health' if that lasts.",
             ));
         }
         if reply.is_over_limit && wait.is_zero() && !queue.is_fifo {

@@ -85,7 +85,7 @@ async fn search(
     let lookup = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS))));
     let first = match timeout(BUCKET_WAIT, lookup).await {
         Ok(Ok(found)) => found.offset,
-        Ok(Err(error)) if !error.is_of_bucket() => return Err(error.into()),
+        Ok(Err(error)) if !error.is_of_these_records() => return Err(error.into()),
         _ => handle.remote_part().local_start,
     };
     let end = handle.last_stable().get();
@@ -93,7 +93,9 @@ async fn search(
     while next < end && !wanted.is_empty() {
         let offsets: Vec<Offset> = (next..end).filter_map(Offset::new).take(RECORDS_PER_READ).collect();
         let (records, searched) = match handle.records_within(&offsets, 1, BUCKET_WAIT).await {
-            Err(RecordsError::Read(error)) if error.is_of_bucket() && next < handle.remote_part().local_start.get() => {
+            Err(RecordsError::Read(error))
+                if error.is_of_these_records() && next < handle.remote_part().local_start.get() =>
+            {
                 next = handle.remote_part().local_start.get();
                 continue;
             }

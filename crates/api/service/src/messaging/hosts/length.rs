@@ -78,7 +78,7 @@ impl Sizes {
         let messages = store.status().await?.ready;
         if self.is_used {
             // Publishers do not wait for the bucket; a later call counts the rest.
-            self.read_new(store, now).await.or_else(|error| if error.is_of_bucket() { Ok(()) } else { Err(error) })?;
+            self.read_new(store, now).await.or_else(|error| if error.is_unreadable() { Ok(()) } else { Err(error) })?;
             while let Some((_, offset)) = self.by_end_of_delay.first().copied().filter(|(until, _)| *until <= now) {
                 let bytes = self.remove(offset);
                 if store.queue.is_open(offset) {

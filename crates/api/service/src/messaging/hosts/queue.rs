@@ -50,7 +50,7 @@ pub(super) struct QueueHost<'a> {
     inherited_end: Offset,
     /// Nothing is delivered before this time.
     claims_until: Option<Instant>,
-    /// Nothing is delivered while the next message comes from the bucket.
+    /// Nothing is delivered while the next message comes from the bucket, or is damaged.
     download: Option<Download>,
     /// True if the last download did not end in time, and no message was read since.
     is_bucket_late: bool,

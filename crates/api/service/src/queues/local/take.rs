@@ -43,7 +43,7 @@ pub(crate) struct Taking {
     pub(super) leases: Vec<Lease>,
     /// Why the queue had no more; `None` if the limits of the request were reached first.
     pub(crate) stall: Option<Stall>,
-    /// The next message, if it has to come from the bucket first.
+    /// The next message, if it has to come from the bucket or be repaired first.
     pub(crate) awaited: Option<Offset>,
 }
 
@@ -113,7 +113,7 @@ impl LocalQueue {
                 Ok(Added::Undeliverable(reason)) => Outcome::Reject { reason },
                 Err(error) => {
                     (taking.awaited, failure) =
-                        if error.is_of_bucket() { (Some(offset), None) } else { (None, Some(error)) };
+                        if error.is_unreadable() { (Some(offset), None) } else { (None, Some(error)) };
                     break;
                 }
             };

@@ -204,12 +204,12 @@ impl Backlog {
         Ok(gone)
     }
 
-    /// Is pending, and pauses the backlog, if the message has to come from the bucket.
+    /// Is pending, and pauses the backlog, if the message has to come from the bucket or is damaged.
     async fn read(&mut self, queue: &LocalQueue, records: &mut Records, source: &Source) -> Result<Poll<Option<Body>>> {
         match source {
             Source::Refused { message, .. } => Ok(Poll::Ready(Some(Body::Memory(Arc::clone(message))))),
             Source::Stored(offset) => match records.read(queue, *offset, &[]).await {
-                Err(error) if error.is_of_bucket() => {
+                Err(error) if error.is_unreadable() => {
                     self.pause = Some(queue.download(*offset).map(drop).boxed());
                     Ok(Poll::Pending)
                 }

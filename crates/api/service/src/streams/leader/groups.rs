@@ -123,9 +123,11 @@ impl Leader<'_> {
     async fn await_bucket(&self, offset: Offset) -> Result<()> {
         match self.queue.download(offset).await {
             true => Ok(()),
-            false => {
-                Err(ApiError::new(ErrorCode::Overloaded, "the next message has not arrived from the bucket; try again"))
-            }
+            false => Err(ApiError::new(
+                ErrorCode::Overloaded,
+                "the next message has not arrived from the bucket, or is damaged; try again, and see 'highwater cluster \
+                 health' if that lasts",
+            )),
         }
     }
 
@@ -188,7 +190,7 @@ impl Leader<'_> {
         let (mut reader, mut reply, mut bytes) = (Records::within(usize::MAX, ""), StreamReply::default(), 0);
         for &offset in offsets {
             let body = match reader.read(self.queue, offset, &[]).await {
-                Err(error) if error.is_of_bucket() => {
+                Err(error) if error.is_unreadable() => {
                     self.await_bucket(offset).await?;
                     reader.read(self.queue, offset, &[]).await?
                 }
