@@ -256,7 +256,10 @@ impl<'a> Checks<'a> {
     }
 
     fn disk(&mut self, node: NodeId, disk: Disk) {
-        let advice = "add disk space, delete topics, or shorten their retention; a full node refuses records";
+        let advice = match disk.free_bytes {
+            0 => "free some space, or delete a topic; without a free byte, retention may be unable to delete records",
+            _ => "add disk space, delete topics, or shorten their retention; a full node refuses records",
+        };
         let gib = |bytes: u64| format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30));
         let (free, total) = (gib(disk.free_bytes), gib(disk.total_bytes));
         let is_low = disk.free_bytes < disk.floor_bytes.saturating_add(disk.total_bytes / 100 * DISK_LOW_PERCENT);

@@ -39,7 +39,7 @@ pub enum AppendError {
     #[error(transparent)]
     NoRoom(#[from] NoRoom),
     /// The disk has no room for the batch. Nothing was stored.
-    #[error("not enough disk space to append {bytes} bytes: {reason}; free space or shorten the retention")]
+    #[error("not enough disk space to append {bytes} bytes: {reason}")]
     DiskFull {
         /// The size of the refused batches.
         bytes: u64,
@@ -110,7 +110,7 @@ pub enum DeleteError {
         valid: OffsetRange,
     },
     /// The disk has no room for the entry that records the deletion. Nothing was deleted.
-    #[error("not enough disk space to record the deletion: {reason}; free space or shorten the retention")]
+    #[error("not enough disk space to record the deletion: {reason}")]
     DiskFull {
         /// The error of the disk.
         reason: String,

@@ -232,6 +232,16 @@ fn disks_and_damage_are_told() {
 }
 
 #[test]
+fn a_disk_without_a_free_byte_is_not_left_to_retention() {
+    for (free_gib, advice) in [(0, "free some space"), (1, "shorten their retention")] {
+        let mut reports = reports();
+        reports.get_mut(&node(2)).unwrap().disk = Some(Disk { is_full: true, ..disk(free_gib, None) });
+        let found = problems(&image(), &reports, &MoveAges::new(), None);
+        assert!(found.len() == 1 && found[0].advice.contains(advice), "{free_gib} GiB");
+    }
+}
+
+#[test]
 fn a_disk_is_low_shortly_before_its_own_floor() {
     for (free_gib, floor_gib, is_low) in [(5, 1, false), (1, 1, true), (20, 20, true), (22, 20, false)] {
         let mut reports = reports();

@@ -36,7 +36,7 @@ impl Refusals {
         match (refusal, guard) {
             (Some(refusal), Some(guard)) if refusal.code() == ErrorCode::DiskFull => guard.close(),
             (None, Some(guard)) if guard.is_closed() => {
-                let reason = "the batch before it has found none".to_owned();
+                let reason = "the batch before it has found none; free space or shorten retention".to_owned();
                 return Some(AppendError::DiskFull { bytes: framed(append), reason });
             }
             _ => {}
