@@ -102,8 +102,10 @@ async fn damaged_requests_harm_nobody() {
     let run = number("HIGHWATER_FUZZ_SECONDS").map_or(RUN, Duration::from_secs);
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // Panics on this test's own thread fail the test without being counted.
-        PANICS.fetch_add(1, Ordering::Relaxed);
+        // A thread of the test runner has the path of its test, and tests with planted bugs panic there on purpose.
+        if !std::thread::current().name().is_some_and(|name| name.contains("::")) {
+            PANICS.fetch_add(1, Ordering::Relaxed);
+        }
         before(panic);
     }));
     // Limits the replicas, because a damaged but valid request to create thousands of partitions would take long.
