@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_storage::inspect;
 use highwater_storage::testing::read_file;
+use highwater_storage::{LogOptions, inspect};
 use highwater_types::Offset;
 use serde_json::json;
 
@@ -28,7 +28,9 @@ fn damage(cluster: &Cluster) -> impl Fn() + use<> {
 
 pub(super) async fn work_goes_on_up_to_a_damaged_message_and_health_names_it(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
-    client.publish_all(&["a", "b", DAMAGED, "c"]).await;
+    // Reads begin at an indexed frame, so the node could not apply acks within an index interval after the damage.
+    let last = "c".repeat(LogOptions::default().index_interval_bytes as usize);
+    client.publish_all(&["a", "b", DAMAGED, &last]).await;
     let undo = damage(cluster);
     assert_eq!(client.ack_next().await, "a");
     let held = client.next().await;
@@ -40,7 +42,7 @@ pub(super) async fn work_goes_on_up_to_a_damaged_message_and_health_names_it(sce
     assert!(health.problems.iter().any(|problem| names_it(&problem.text)), "{health:?}");
 
     undo();
-    assert_eq!([client.ack_next().await, client.ack_next().await], [DAMAGED, "c"]);
+    assert_eq!([client.ack_next().await, client.ack_next().await], [DAMAGED, &last]);
     assert_eq!(client.take_within(1).await, None);
 }
 
