@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::log::{Corrupt, RepairState};
-use highwater_storage::{DataDir, LogKey, ScrubProgress};
-use highwater_types::{FeatureLevel, NodeId, Timestamp};
+use highwater_storage::{DataDir, LogKey, ReadError, ScrubProgress};
+use highwater_types::{FeatureLevel, LogIndex, NodeId, Timestamp};
 use tokio::sync::watch::Sender;
 
 use crate::clock::Clock;
@@ -31,6 +31,8 @@ use crate::runtime::blocking;
 /// How long a reader waits for a repair, and how often it looks.
 const READER_PATIENCE: Duration = Duration::from_secs(30);
 const READER_PAUSE: Duration = Duration::from_millis(100);
+/// The size of one read when a whole log is verified.
+const VERIFIED_BYTES: usize = 4 << 20;
 
 /// The pace of the background check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,4 +139,25 @@ pub(crate) async fn await_repair(replica: &Replica, damage: &Corrupt) -> bool {
         }
     };
     tokio::time::timeout(READER_PATIENCE, repaired).await.unwrap_or(false)
+}
+
+/// Returns whether all present entries of a log can be read, and reports any damage.
+pub(crate) async fn is_readable(replica: &Replica) -> bool {
+    let (mut next, Some(last)) = (LogIndex::new(0), replica.log().state().last) else { return true };
+    while replica.log().damaged_segments().is_empty() {
+        let log = replica.log().clone();
+        match blocking(move || log.read_entries(next, last.index.next(), VERIFIED_BYTES)).await {
+            Ok(Ok(entries)) => match entries.last().filter(|entry| entry.next_index() <= last.index) {
+                Some(entry) => next = entry.next_index(),
+                None => return true,
+            },
+            Ok(Err(ReadError::IndexPurged { purged, .. })) => next = purged.index.next(),
+            Ok(Err(ReadError::Corrupt(damage))) => {
+                report(replica, &damage).await;
+                break;
+            }
+            _ => break,
+        }
+    }
+    false
 }

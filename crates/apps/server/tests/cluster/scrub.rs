@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_broker::scrub::ScrubCounts;
-use highwater_client::{NewTopic, Position};
+use highwater_client::{NewTopic, Position, TopicChange};
 use highwater_metadata::Topic;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::testing::read_file;
@@ -199,6 +199,29 @@ fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
         cluster.append(&topic, 0, b"after").await;
         cluster.until_caught_up(&topic, 0).await;
         until_health(&cluster, "has sent an intact copy", true).await;
+        kill_all(&mut cluster).await;
+    });
+}
+
+#[test]
+fn an_only_replica_is_not_copied_while_it_is_damaged() {
+    run(async {
+        let (mut cluster, _) = start(3, "0").await;
+        let topic = cluster.create_topic("single", 1, 1).await;
+        for value in values() {
+            cluster.append(&topic, 0, &value).await;
+        }
+        let only = cluster.leader(&topic, 0).await;
+        damage(&cluster, only, &topic, 3);
+        cluster.client().await.admin().alter_topic("single", TopicChange::new().replicas(3)).await.unwrap();
+        until_health(&cluster, "there is no other replica", true).await;
+        for _ in 0..2 {
+            cluster.append(&topic, 0, b"after").await;
+            assert_eq!(cluster.handle(only, &topic, 0).unwrap().status().members.all().len(), 1);
+            cluster.kill(only).await;
+            cluster.start_one(only).await.unwrap();
+        }
+        assert!(!cluster.data_dir(only).join("quarantine").exists());
         kill_all(&mut cluster).await;
     });
 }

@@ -16,6 +16,7 @@
 //!   assignment that was carried out. A majority has confirmed the leadership since the move began: a deposed leader
 //!   may have the target as its members because the partition is moving back to where it was.
 //! - A node becomes a member only after it has confirmed the generation of its new replica.
+//! - An only replica gets another member only after its log was verified.
 //! - The number of concurrent steps is limited, and each Raft group has at most one.
 
 mod disk_space;
@@ -271,8 +272,10 @@ impl ReassignmentExecutor {
         };
         let voters = node_list(assignment.target_replicas());
         match changed {
-            Ok(()) if assignment.is_moving() => self.report_moved(partition, generation, group).await,
-            Ok(()) => tracing::info!(group, voters, "changed the membership"),
+            // Health names the damage.
+            Ok(false) => tracing::debug!(group, voters, "the only replica cannot be read, so it is not copied"),
+            Ok(true) if assignment.is_moving() => self.report_moved(partition, generation, group).await,
+            Ok(true) => tracing::info!(group, voters, "changed the membership"),
             Err(error) => tracing::info!(group, voters, %error, "the membership is not changed yet"),
         }
     }
@@ -285,8 +288,9 @@ impl ReassignmentExecutor {
     }
 }
 
-/// Makes the target of the assignment the committed members of the Raft group, unless it is already.
-async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<(), MembershipError> {
+/// Makes the target of the assignment the committed members of the Raft group, unless it is already. Returns false if the
+/// only replica is damaged: a leader that meets damage while it fills another replica stops, and its log is set aside.
+async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<bool, MembershipError> {
     if !is_planted(Bug::MoveReportedByOldLeader) {
         replica.read_barrier().await?;
     }
@@ -294,7 +298,11 @@ async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<()
     for node in assignment.added().filter(|node| assignment.is_joining(*node) && !voters.contains(node)) {
         replica.admit(node, assignment.replica_generation(node)).await?;
     }
-    replica.change_members(&assignment.target_replicas().iter().copied().collect()).await
+    let (present, target) = (replica.status().members.all(), assignment.target_replicas().iter().copied().collect());
+    if present.len() == 1 && present != target && !crate::scrub::is_readable(replica).await {
+        return Ok(false);
+    }
+    replica.change_members(&target).await.map(|()| true)
 }
 
 /// Returns the voters that lack few entries and answered recently, without the leader itself.
