@@ -38,6 +38,7 @@ pub use self::error::RecoverError;
 pub(crate) use self::metadata::skip_producer_ids;
 pub use self::plan::Plan;
 pub(crate) use self::rebuild::gaps;
+pub(crate) use self::scan::may_be_only_voter;
 pub use self::survey::Survey;
 use crate::controller::METADATA_LOG;
 use crate::node::GroupName;

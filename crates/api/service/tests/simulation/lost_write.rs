@@ -25,6 +25,6 @@ fn end_after_a_start(files: &Files, key: LogKey) -> Option<(Option<EntryId>, boo
     host::write_files(&disk, files);
     let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
     let data = DataDir::open(Arc::new(disk), Path::new(DATA), options).ok()?;
-    let (log, report) = open_log(&data, key, &LogOptions::default(), "copy", true).ok()?;
+    let (log, report) = open_log(&data, key, &LogOptions::default(), "copy", true, &|| false).ok()?;
     Some((log.state().last, log.is_recovering() || report.torn_tail.is_some()))
 }

@@ -215,9 +215,13 @@ fn an_only_replica_is_not_copied_while_it_is_damaged() {
         damage(&cluster, only, &topic, 3);
         cluster.client().await.admin().alter_topic("single", TopicChange::new().replicas(3)).await.unwrap();
         until_health(&cluster, "there is no other replica", true).await;
-        for _ in 0..2 {
+        for is_marked in [false, true] {
             cluster.append(&topic, 0, b"after").await;
             assert_eq!(cluster.handle(only, &topic, 0).unwrap().status().members.all().len(), 1);
+            if is_marked {
+                // A replica does this when the damage stops it.
+                cluster.handle(only, &topic, 0).unwrap().replica().log().mark_damaged("a flipped bit").unwrap();
+            }
             cluster.kill(only).await;
             cluster.start_one(only).await.unwrap();
         }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use highwater_storage::{DataDir, DataDirOptions, Log, LogKey, LogOptions};
+use highwater_types::NodeId;
 
 use super::NodeOptions;
 use super::error::{GroupName, StartError};
-use crate::{raft, runtime};
+use crate::{raft, recover, runtime};
 
 /// Opens the data directory, and lists its logs before anything is changed.
 pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Vec<LogKey>), StartError> {
@@ -28,13 +29,14 @@ pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Ve
 }
 
 /// Opens a log, and reports unexpected findings. If the Raft group `has_peers`, a damaged log is replaced by an empty
-/// one, which the peers fill.
+/// one, which the peers fill. `only_source` is this node if all peers are being added by a move, and may have nothing yet.
 pub(super) async fn open_log(
     data: &Arc<DataDir>,
     key: LogKey,
     options: LogOptions,
     of: GroupName,
     has_peers: bool,
+    only_source: Option<NodeId>,
 ) -> Result<Log, StartError> {
     let data = Arc::clone(data);
     on_disk(move || {
@@ -42,7 +44,8 @@ pub(super) async fn open_log(
         if is_new_partition && !data.has_room_for_new_logs() {
             return Err(StartError::NoRoom(of));
         }
-        let opened = raft::open_log(&data, key, &options, &of.to_string(), has_peers);
+        let is_only_copy = || only_source.is_some_and(|node| recover::may_be_only_voter(&data, key, node));
+        let opened = raft::open_log(&data, key, &options, &of.to_string(), has_peers, &is_only_copy);
         let (log, report) = opened.map_err(|cause| StartError::Log { of: of.clone(), cause: Box::new(cause) })?;
         for name in &report.foreign {
             tracing::warn!(name = %name.display(), "ignoring a file that highwater did not create");

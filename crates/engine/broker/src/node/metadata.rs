@@ -84,7 +84,7 @@ impl Metadata {
         let (state, image) = MetadataState::new(peers.cluster_level().clone());
         let every_image = state.every_image();
         let options = LogOptions { segment_bytes_max: SEGMENT_BYTES, ..LogOptions::default() };
-        let log = open_log(data, METADATA_LOG, options, GroupName::Metadata, has_peers).await?;
+        let log = open_log(data, METADATA_LOG, options, GroupName::Metadata, has_peers, None).await?;
         let replica = Replica::open(ReplicaSpec {
             group: GroupName::Metadata.to_string(),
             key: METADATA_LOG,

@@ -6,7 +6,6 @@ use super::examine::{Condition, Depth};
 use super::scan::Scan;
 use super::{Group, Mode, Outcome, Result, StoppedNode};
 use crate::partition::log_key;
-use crate::raft::offline;
 
 const HAS_REPLICAS: &str = "it is left as it is, because the node copies it from the other replicas; if those are lost, \
     use `highwater recover cluster`";
@@ -30,9 +29,8 @@ impl StoppedNode {
                 // The replica has not begun yet.
                 continue;
             }
-            let voters = scan.membership.clone().map(|(_, payload)| offline::voters(payload)).transpose()?;
-            let is_alone =
-                is_alone && voters.map_or_else(|| self.is_alone_without_members(group), |sets| Ok(sets == [[node]]))?;
+            let is_only_voter = scan.is_only_voter(node)?;
+            let is_alone = is_alone && is_only_voter.map_or_else(|| self.is_alone_without_members(group), Ok)?;
             let outcome = match is_alone {
                 true => self.rebuild(group, &scan, 0, mode)?.0,
                 false => Outcome { name: group.name(), notes: vec![HAS_REPLICAS.to_owned()], ..Outcome::default() },

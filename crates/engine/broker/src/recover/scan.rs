@@ -2,7 +2,7 @@
 
 use highwater_storage::inspect::{Piece, Remains};
 use highwater_storage::{DataDir, LogKey, MembershipEntry, framed_bytes};
-use highwater_types::EntryId;
+use highwater_types::{EntryId, NodeId};
 
 use super::Result;
 use super::doubts::Doubts;
@@ -37,4 +37,15 @@ impl Scan {
         doubts.finish(remains.is_end_known);
         Ok(Self { remains, saved, last, membership, doubts, bytes })
     }
+
+    /// Returns whether a node is the only voter; `None` if the log has lost its members.
+    pub(super) fn is_only_voter(&self, node: NodeId) -> Result<Option<bool>> {
+        let voters = self.membership.clone().map(|(_, payload)| offline::voters(payload)).transpose()?;
+        Ok(voters.map(|sets| sets == [[node]]))
+    }
+}
+
+/// Returns false only if a damaged log shows that it has another voter than this node. Reads the whole log.
+pub(crate) fn may_be_only_voter(data: &DataDir, key: LogKey, node: NodeId) -> bool {
+    !matches!(Scan::of(data, key).and_then(|scan| scan.is_only_voter(node)), Ok(Some(false)))
 }

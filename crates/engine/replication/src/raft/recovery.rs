@@ -56,18 +56,19 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Opens the log of a replica. With `has_peers`, a damaged or missing log is set aside and replaced by an empty one,
-/// which the peers fill. Blocks.
+/// which the peers fill. A damaged one stays if it `is_only_copy` so far, which is asked only then. Blocks.
 ///
 /// # Errors
-/// The errors of [`DataDir::open_log`]; damage only if the replica has no peers.
+/// The errors of [`DataDir::open_log`]; damage only if no peer has a copy.
 pub fn open_log(
     data: &DataDir,
     key: LogKey,
     options: &LogOptions,
     group: &str,
     has_peers: bool,
+    is_only_copy: &dyn Fn() -> bool,
 ) -> Result<(Log, RecoveryReport), OpenLogError> {
-    if !has_peers {
+    if !has_peers || (data.is_marked_damaged(key) && is_only_copy()) {
         return data.open_log(key, options.clone());
     }
     if data.is_marked_damaged(key) {
@@ -88,7 +89,9 @@ pub fn open_log(
         Err(error) if error.is_damage() => error.to_string(),
         Err(error) => return Err(error),
     };
-    set_aside(data, key, group, &reason)?;
+    if !is_only_copy() {
+        set_aside(data, key, group, &reason)?;
+    }
     data.open_log(key, options.clone())
 }
 

@@ -89,8 +89,8 @@ impl Partitions {
     }
 
     /// Opens a partition. The start of its Raft group is the first to read sealed segments. If it finds damage, the log
-    /// is set aside, and the partition is filled again by its other replicas. A restored partition is left for a later
-    /// call while its log is begun.
+    /// is set aside, and the partition is filled again by its other replicas, if they have a copy. A restored partition is
+    /// left for a later call while its log is begun.
     async fn open(&self, desired: DesiredPartition, created: Option<Log>) -> Result<(), StartError> {
         let (name, key, is_alone) = (desired.name(), desired.key(), desired.is_alone());
         replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
@@ -103,7 +103,7 @@ impl Partitions {
         }
         match self.try_open(desired.clone(), created).await {
             Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {
-                tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; using a new one");
+                tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; opening it again");
                 self.try_open(desired, None).await
             }
             opened => opened,
@@ -117,7 +117,8 @@ impl Partitions {
             Some(log) => log,
             None => {
                 let _permit = self.log_openings.acquire().await;
-                open_log(&self.spec.data, desired.key(), options.clone(), name.clone(), !is_alone).await?
+                let only_source = Some(self.spec.node).filter(|node| desired.assignment.replicas == [*node]);
+                open_log(&self.spec.data, desired.key(), options.clone(), name.clone(), !is_alone, only_source).await?
             }
         };
         let (is_coordinator, opened_at) = (desired.is_coordinator(), log.state().last);

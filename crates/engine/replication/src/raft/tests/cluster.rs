@@ -42,7 +42,7 @@ async fn member(network: &MemoryNetwork, number: u64) -> Member {
 async fn member_on(rig: Rig, network: &MemoryNetwork, number: u64) -> Member {
     let node = NodeId::new(number);
     let (address, peers) = (address(number), connect(network, number, rig.clock.clone()));
-    let (log, _) = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", true).unwrap();
+    let (log, _) = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", true, &|| false).unwrap();
     let seen = Seen::default();
     let spec = rig.spec(log.clone(), seen.clone());
     let network = PeerNetwork::new(peers.clone());

@@ -180,7 +180,7 @@ async fn damage_that_the_start_of_a_group_meets_is_marked_and_the_log_can_be_set
     let refused = rig.replica(Seen::default()).await.expect_err("it is damaged").to_string();
     assert!(sealed.iter().any(|name| refused.contains(name)), "{refused}");
     assert!(rig.data.is_marked_damaged(KEY), "{refused}");
-    let (_log, _) = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", true).unwrap();
+    let (_log, _) = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", true, &|| false).unwrap();
     assert!(rig.data.is_recovering(KEY));
 }
 
@@ -193,7 +193,7 @@ async fn the_only_replica_is_never_set_aside() {
     drop((replica, log));
     let rig = rig.restart();
     damage(&rig, Some("manifest"));
-    let refused = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", false).unwrap_err();
+    let refused = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", false, &|| false).unwrap_err();
     assert!(refused.is_damage(), "{refused}");
     assert!(refused.to_string().contains("manifest"), "{refused}");
     assert!(!rig.data.is_recovering(KEY));
