@@ -14,8 +14,8 @@ BODY = random.randbytes(16 << 20)
 
 
 def assert_whole(bodies, count):
-    # Checksums, because a failure would print the bodies.
-    assert [zlib.crc32(body) for body in bodies] == [zlib.crc32(BODY)] * count
+    # A failure would print the bodies. The length tells a repeated message from a damaged one.
+    assert [(len(body), zlib.crc32(body)) for body in bodies] == [(len(BODY), zlib.crc32(BODY))] * count
 
 
 def test_a_memory_queue_takes_16_mib_and_no_more(here, there):
