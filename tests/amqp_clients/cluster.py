@@ -41,10 +41,14 @@ def rows(line: str) -> list[Any]:
     return [json.loads(row) for row in command(f"{line} -o json").splitlines()]
 
 
-def http(path: str, body: bytes | None = None, content_type: str = "application/octet-stream") -> Any:
+def http(
+    path: str, body: bytes | None = None, content_type: str = "application/octet-stream", idempotency_key: str = ""
+) -> Any:
     """Send a request to the HTTP API."""
     address = f"http://{os.environ['HTTP_SERVER']}/v1{path}"
     request = urllib.request.Request(address, body, {"Content-Type": content_type})
+    if idempotency_key:
+        request.add_header("Idempotency-Key", idempotency_key)
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
         with opener.open(request, timeout=SECONDS_MAX) as response:
