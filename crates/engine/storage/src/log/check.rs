@@ -8,7 +8,7 @@ use highwater_types::{LogIndex, OffsetRange, message};
 
 use super::scan::{Window, read_header};
 use super::segment::{Segment, read, write};
-use super::{Corrupt, CorruptCause, Log, LogError, SegmentNumber};
+use super::{Corrupt, CorruptCause, Inner, Log, LogError, SegmentNumber};
 use crate::error::{FileError, FileStep, lacks_descriptors};
 use crate::frame::{FrameError, FrameHeader};
 use crate::locks::lock;
@@ -126,7 +126,27 @@ impl Log {
     /// Notes damage, and returns how far its repair has come; `None` if it is in the segment that is being written,
     /// which cannot be repaired.
     pub fn note_damage(&self, damage: &Corrupt) -> Option<RepairState> {
+        self.inner.note_damage(damage)
+    }
+
+    /// Returns the segments in which damage was noted, oldest first.
+    pub fn damaged_segments(&self) -> Vec<DamagedSegment> {
+        self.inner.view().segments.iter().filter_map(|segment| Some(read(segment.damage.get()?).clone())).collect()
+    }
+
+    /// Notes how an attempt to repair a segment has failed.
+    pub fn set_repair_state(&self, number: SegmentNumber, state: RepairState) {
         let view = self.inner.view();
+        let segment = view.segments.iter().find(|segment| segment.header.number == number);
+        if let Some(noted) = segment.and_then(|segment| segment.damage.get()) {
+            write(noted).state = state;
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn note_damage(&self, damage: &Corrupt) -> Option<RepairState> {
+        let view = self.view();
         let Some(segment) = view.segments.iter().find(|segment| *segment.path == *damage.file) else {
             return Some(RepairState::Gone);
         };
@@ -144,22 +164,8 @@ impl Log {
                 state: RepairState::Due,
             }))
         });
-        lock(&self.inner.background.damaged_logs).insert(self.inner.key);
+        lock(&self.background.damaged_logs).insert(self.key);
         Some(read(noted).state)
-    }
-
-    /// Returns the segments in which damage was noted, oldest first.
-    pub fn damaged_segments(&self) -> Vec<DamagedSegment> {
-        self.inner.view().segments.iter().filter_map(|segment| Some(read(segment.damage.get()?).clone())).collect()
-    }
-
-    /// Notes how an attempt to repair a segment has failed.
-    pub fn set_repair_state(&self, number: SegmentNumber, state: RepairState) {
-        let view = self.inner.view();
-        let segment = view.segments.iter().find(|segment| segment.header.number == number);
-        if let Some(noted) = segment.and_then(|segment| segment.damage.get()) {
-            write(noted).state = state;
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use super::index::Point;
 use super::segment::Segment;
 use crate::disk::FileView;
 use crate::entry::{Entry, EntryKind};
-use crate::frame::{FRAME_HEADER_BYTES, FrameError, FrameHeader};
+use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader};
 use crate::joined::Joined;
 
 /// A frame that a cursor has read.
@@ -100,10 +100,7 @@ impl<'segment> Cursor<'segment> {
         if self.position >= self.end {
             return Ok(None);
         }
-        if let Some(header) = self.peek() {
-            self.view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
-        }
-        let header = FrameHeader::verify_padded(self.rest(), self.segment.salt).map_err(|error| match error {
+        let header = self.verify().map_err(|error| match error {
             FrameError::Newer(newer) => ReadError::NewerEntry { file: self.segment.path.to_path_buf(), newer },
             error => self.corrupt(CorruptCause::Frame(error)),
         })?;
@@ -123,6 +120,44 @@ impl<'segment> Cursor<'segment> {
         self.index = frame.last().index.next();
         self.offset = frame.next_offset();
         Ok(Some(frame))
+    }
+
+    /// Moves from a damaged frame to an intact one, if `is_before` is true of its index and offset. The offset is counted
+    /// back from the next indexed frame, so this passes over all damage before that one.
+    pub(super) fn pass_damage(&mut self, is_before: impl Fn(LogIndex, Offset) -> bool) -> Option<()> {
+        let next = self.segment.point_after(self.position);
+        // A frame that begins later would be indexed.
+        let stop = next.position.min(self.position + u64::from(self.segment.index_interval_bytes));
+        let mut ahead = Self::at(self.segment, Point { position: self.position, ..next }, next.position).ok()?;
+        let found = loop {
+            ahead.position += FRAME_ALIGN as u64;
+            if ahead.position >= stop {
+                break next;
+            }
+            if let Some(found) = ahead.count_back(next) {
+                break found;
+            }
+        };
+        (found.position > self.position && found.position <= self.end && is_before(found.index, found.offset))
+            .then(|| (self.position, self.index, self.offset) = (found.position, found.index, found.offset))
+    }
+
+    /// Returns the point at the cursor, if only intact frames lie between it and `next`. Otherwise stops at the damage.
+    fn count_back(&mut self, next: Point) -> Option<Point> {
+        let (position, index, mut offset) = (self.position, self.peek()?.id.index, next.offset.get());
+        while self.position < next.position {
+            let header = self.verify().ok()?;
+            offset = offset.checked_sub(header.record_count.into())?;
+            self.position += header.aligned_bytes();
+        }
+        Some(Point { position, index, offset: Offset::new(offset)?, ..next })
+    }
+
+    fn verify(&self) -> Result<FrameHeader, FrameError> {
+        if let Some(header) = self.peek() {
+            self.view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
+        }
+        FrameHeader::verify_padded(self.rest(), self.segment.salt)
     }
 
     /// Returns the payload of a frame that this cursor has read.

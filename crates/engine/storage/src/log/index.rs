@@ -118,6 +118,11 @@ impl Index {
         self.get(self.partition_point(at_or_before).checked_sub(1)?)
     }
 
+    /// Returns the first point after a position in the segment.
+    pub fn first_after(&self, position: u64) -> Option<Point> {
+        self.get(self.partition_point(|point| point.position <= position))
+    }
+
     /// Copies the points to memory, so that more can be added.
     #[must_use]
     pub fn into_memory(self) -> Self {

@@ -118,7 +118,7 @@ impl Inner {
         let view = self.view();
         let segment = view.segments.get(view.holder_of_index(index)?)?;
         let (mut before, mut after) = (segment.header.previous.unwrap_or_default().term, segment.end().last);
-        let mut frames = IntactFrames::open(self, segment, position_before(segment, index)).ok()?;
+        let mut frames = self.intact_frames_before(segment, index)?;
         while before < after.term
             && let Some(frame) = frames.search()
         {
@@ -129,6 +129,17 @@ impl Inner {
             before = frame.header.id.term;
         }
         (index <= segment.end().last.index && (after.index <= index || before == after.term)).then_some(after.term)
+    }
+
+    /// Returns the frames from an intact one before an entry on, or else all of the segment.
+    fn intact_frames_before(&self, segment: &Arc<Segment>, index: LogIndex) -> Option<IntactFrames> {
+        let mut frames = IntactFrames::open(self, segment, position_before(segment, index)).ok()?;
+        while frames.position > segment.first_position
+            && !matches!(read_frame(frames.window.as_mut()?, segment, frames.position), Ok(Some(_)))
+        {
+            frames.position = segment.find(|point| point.position < frames.position).ok()?.position;
+        }
+        Some(frames)
     }
 }
 

@@ -50,12 +50,18 @@ impl View {
     }
 
     /// Reads for [`Log::read_batches`], from the next offset of `slices` on.
-    fn add_batches(&self, slices: &mut BatchSlices, below: Offset, bytes_max: usize) -> Result<(), ReadError> {
+    fn add_batches(
+        &self,
+        log: &Inner,
+        slices: &mut BatchSlices,
+        below: Offset,
+        bytes_max: usize,
+    ) -> Result<(), ReadError> {
         let from = slices.next_offset;
         let Some(place) = self.holder_of_offset(from) else { return Ok(()) };
         for segment in self.from(place) {
             let mut cursor = cursor_near(segment, |point| point.offset <= from)?;
-            while let Some(frame) = cursor.next()? {
+            while let Some(frame) = log.next_frame(&mut cursor, |_, offset| offset <= slices.next_offset)? {
                 if frame.header.record_count == 0 || frame.next_offset() <= from {
                     continue;
                 }
@@ -93,6 +99,23 @@ impl View {
 }
 
 impl Inner {
+    /// Returns the next frame. Passes over damage if the index and offset at which it ends show that the read does not
+    /// need it, because a read begins at an indexed frame, and so before its first entry.
+    fn next_frame(
+        &self,
+        cursor: &mut Cursor<'_>,
+        is_before: impl Fn(LogIndex, Offset) -> bool,
+    ) -> Result<Option<Frame>, ReadError> {
+        loop {
+            match cursor.next() {
+                Err(ReadError::Corrupt(damage)) if cursor.pass_damage(&is_before).is_some() => {
+                    self.note_damage(&damage);
+                }
+                next => return next,
+            }
+        }
+    }
+
     /// Returns the frame that stands for the entry with this index; `None` if the log does not hold it.
     pub(super) fn frame_at(&self, index: LogIndex) -> Result<Option<Frame>, ReadError> {
         let view = self.view();
@@ -103,7 +126,7 @@ impl Inner {
             return Ok(None);
         }
         let mut cursor = cursor_near(segment, |point| point.index <= index)?;
-        while let Some(frame) = cursor.next()? {
+        while let Some(frame) = self.next_frame(&mut cursor, |intact, _| intact <= index)? {
             if (frame.header.id.index..=frame.last().index).contains(&index) {
                 return Ok(Some(frame));
             }
@@ -193,7 +216,7 @@ impl Log {
         let mut next = from;
         for segment in view.from(place) {
             let mut cursor = cursor_near(segment, |point| point.index <= next)?;
-            while let Some(frame) = cursor.next()? {
+            while let Some(frame) = self.inner.next_frame(&mut cursor, |intact, _| intact <= next)? {
                 if frame.last().index < from {
                     continue;
                 }
@@ -223,7 +246,7 @@ impl Log {
         let view = self.inner.view();
         self.inner.check_offset(&view, from)?;
         let mut slices = BatchSlices { next_offset: from, ..BatchSlices::default() };
-        match view.add_batches(&mut slices, below, bytes_max) {
+        match view.add_batches(&self.inner, &mut slices, below, bytes_max) {
             // The next read begins at the damage, and reports it.
             Err(ReadError::Corrupt(_)) if !slices.batches.is_empty() => Ok(slices),
             added => added.map(|()| slices),
@@ -255,7 +278,7 @@ impl Log {
             let point =
                 segment.find(|point| point.offset <= from || point.max_timestamp_before.is_none_or(is_before))?;
             let mut cursor = Cursor::at(segment, point, end.position)?;
-            while let Some(frame) = cursor.next()? {
+            while let Some(frame) = self.inner.next_frame(&mut cursor, |_, offset| offset <= from)? {
                 if frame.base_offset >= below {
                     return Ok(None);
                 }

@@ -45,7 +45,7 @@ pub(super) struct Segment {
     disk: Arc<dyn Disk>,
     /// Length of the map: the maximum size to which the segment can grow.
     pub(super) map_bytes: u64,
-    index_interval_bytes: u32,
+    pub(super) index_interval_bytes: u32,
     /// `None` until the first read, and after the map was released.
     view: Slot<Arc<dyn FileView>>,
     /// View that is kept when the file is removed.
@@ -210,6 +210,16 @@ impl Segment {
         }
         let found = read(self.index.lock()).as_ref().and_then(|index| index.last_where(at_or_before));
         Ok(found.unwrap_or(self.first_point()))
+    }
+
+    /// Returns the first indexed frame after a position, or else the end of the segment.
+    pub(super) fn point_after(&self, position: u64) -> Point {
+        let indexed = read(self.index.lock()).as_ref().and_then(|index| index.first_after(position));
+        indexed.unwrap_or_else(|| {
+            let end = self.end();
+            let (offset, index) = (end.next_offset, end.last.index.next());
+            Point { offset, max_timestamp_before: end.max_timestamp, index, position: end.position }
+        })
     }
 
     /// Returns the index point of the first frame.

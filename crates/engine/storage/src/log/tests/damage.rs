@@ -451,3 +451,31 @@ fn every_flipped_bit_is_found_in_frames_that_this_process_has_written_and_read()
     }
     assert_eq!(read(Offset::ZERO).unwrap(), written);
 }
+
+#[test]
+fn reads_pass_over_a_damaged_frame_that_they_do_not_need() {
+    for index_interval_bytes in [500, 1 << 20] {
+        let disk = SimDisk::new(1);
+        let running = open_with(&disk, LogOptions { index_interval_bytes, ..small_segments() }).unwrap();
+        append(&running, 0..20);
+        let (log, written) = (&running.log, read_all(&running.log).unwrap());
+        for path in &segments(&disk) {
+            let frames: Vec<_> = inspect::segment(&disk, path).into_iter().flatten().map(Result::unwrap).collect();
+            // These bytes belong to the length, the number of records, the index and the payload.
+            for (frame, byte) in frames.iter().flat_map(|frame| [0, 12, 24, 41].map(|byte| (frame, byte))) {
+                disk.flip_bit(path, frame.position + byte, 3).unwrap();
+                for entry in &written {
+                    let intact = Some(entry.clone()).filter(|entry| entry.id != frame.header.unwrap().id);
+                    let read = log.read_entries(entry.id.index, entry.next_index(), 0).ok();
+                    assert_eq!(read, intact.clone().map(|entry| vec![entry]), "byte {byte} of {frame:?}");
+                    if entry.kind == EntryKind::Data {
+                        let read = log.read_batches(entry.base_offset, Offset::MAX, 0).ok().map(|it| it.batches);
+                        assert_eq!(read, intact.map(|entry| vec![entry.payload]), "byte {byte} of {frame:?}");
+                    }
+                }
+                disk.flip_bit(path, frame.position + byte, 3).unwrap();
+            }
+        }
+        assert!(!log.damaged_segments().is_empty(), "damage that was passed over is repaired too");
+    }
+}
