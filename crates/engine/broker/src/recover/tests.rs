@@ -145,6 +145,14 @@ fn a_damaged_entry_costs_only_its_own_records() {
 }
 
 #[test]
+fn an_earlier_copy_in_quarantine_is_named() {
+    let node = open(&disk_with(&[1], twenty()));
+    let folder = node.data.quarantine_log(KEY, "a flipped bit").unwrap().unwrap();
+    let notes = recover(&node).notes;
+    assert!(notes.iter().any(|note| note.contains(folder.to_str().unwrap())), "{notes:?}");
+}
+
+#[test]
 fn a_segment_is_read_without_its_header() {
     let zero = |disk: &SimDisk, bytes| edit_file(disk, &segments(disk, KEY)[1], |file| file[..bytes].fill(0));
     assert_eq!(loss_of_twenty(|disk| zero(disk, 100)), (0, 20));

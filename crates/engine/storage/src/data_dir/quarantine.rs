@@ -147,7 +147,7 @@ impl DataDir {
         let quarantine = self.path.join(QUARANTINE);
         self.disk.create_dir_all(&quarantine).map_err(FileError::io(FileStep::CreateDir, &quarantine))?;
         self.flusher.sync_dir(&self.path)?;
-        let target = self.free_name(&quarantine, key)?;
+        let target = self.quarantine_path(key, self.last_quarantine_number(key)?.unwrap_or(0).saturating_add(1));
         let moved = self.move_log(key, &target)?;
         self.flusher.sync_dir(&quarantine)?;
         self.flusher.sync_dir(&self.path.join(LOGS))?;
@@ -159,10 +159,20 @@ impl DataDir {
         if self.marks.has(mark, key) { self.marks.clear(mark, key) } else { Ok(()) }
     }
 
-    fn free_name(&self, quarantine: &Path, key: LogKey) -> Result<PathBuf, FileError> {
-        let taken = files::list(&*self.disk, quarantine)?;
-        let is_free = |name: &String| taken.iter().all(|entry| entry.name != *name);
-        let name = (1_u64..).map(|number| format!("{key}.{number}")).find(is_free).unwrap_or_default();
-        Ok(quarantine.join(name))
+    /// Returns the folder of the latest log with this key in quarantine. Blocks.
+    ///
+    /// # Errors
+    /// When the quarantine cannot be listed.
+    pub fn last_quarantined(&self, key: LogKey) -> Result<Option<PathBuf>, FileError> {
+        Ok(self.last_quarantine_number(key)?.map(|number| self.quarantine_path(key, number)))
+    }
+
+    fn last_quarantine_number(&self, key: LogKey) -> Result<Option<u64>, FileError> {
+        let (taken, prefix) = (files::list(&*self.disk, &self.path.join(QUARANTINE))?, format!("{key}."));
+        Ok(taken.iter().filter_map(|entry| entry.name.strip_prefix(&prefix)?.parse().ok()).max())
+    }
+
+    fn quarantine_path(&self, key: LogKey, number: u64) -> PathBuf {
+        self.path.join(QUARANTINE).join(format!("{key}.{number}"))
     }
 }
