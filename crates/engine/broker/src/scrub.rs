@@ -113,7 +113,7 @@ fn others(replica: &Replica) -> Vec<NodeId> {
 /// place, [`Replica::report_damage`] decides about the whole log.
 pub(crate) async fn report(replica: &Replica, damage: &Corrupt) -> RepairState {
     let mut noted = replica.log().note_damage(damage);
-    if noted.is_none() && others(replica).is_empty() {
+    if noted.is_none() && replica.is_only_voter() {
         // The only replica goes on, and damage is reported and remembered only for a sealed segment.
         let log = replica.log().clone();
         let _sealed_by_the_next_read = blocking(move || log.seal()).await;
@@ -133,7 +133,7 @@ pub(crate) async fn await_repair(replica: &Replica, damage: &Corrupt) -> bool {
     let repaired = async {
         loop {
             match report(replica, damage).await {
-                RepairState::Due if !others(replica).is_empty() => tokio::time::sleep(READER_PAUSE).await,
+                RepairState::Due if !replica.is_only_voter() => tokio::time::sleep(READER_PAUSE).await,
                 state => return state == RepairState::Gone,
             }
         }
@@ -156,7 +156,11 @@ pub(crate) async fn is_readable(replica: &Replica) -> bool {
                 report(replica, &damage).await;
                 break;
             }
-            _ => break,
+            Ok(Err(error)) => {
+                tracing::warn!(group = replica.group(), %error, "the log could not be verified");
+                break;
+            }
+            Err(_) => break,
         }
     }
     false

@@ -204,6 +204,27 @@ fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
 }
 
 #[test]
+fn a_new_leader_whose_probe_begins_at_an_entry_without_an_intact_copy_keeps_its_log() {
+    run(async {
+        let (mut cluster, topic) = start(3, "0").await;
+        // In a log as short as this one, the probes pass over every entry.
+        for value in &values()[..7] {
+            cluster.append(&topic, 0, value).await;
+        }
+        cluster.until_caught_up(&topic, 0).await;
+        cluster.stop_all().await;
+        for number in 1..=3 {
+            [2, 3].into_iter().for_each(|byte| damage(&cluster, number, &topic, byte));
+        }
+        cluster.start_all().await;
+        cluster.append(&topic, 0, b"after").await;
+        cluster.until_caught_up(&topic, 0).await;
+        until_health(&cluster, "has sent an intact copy", true).await;
+        kill_all(&mut cluster).await;
+    });
+}
+
+#[test]
 fn an_only_replica_is_not_copied_while_it_is_damaged() {
     run(async {
         let (mut cluster, _) = start(3, "0").await;

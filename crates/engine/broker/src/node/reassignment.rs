@@ -289,7 +289,7 @@ impl ReassignmentExecutor {
 }
 
 /// Makes the target of the assignment the committed members of the Raft group, unless it is already. Returns false if the
-/// only replica is damaged: a leader that meets damage while it fills another replica stops, and its log is set aside.
+/// only replica is damaged: `highwater recover logs` must not rewrite a log of which another node has a part.
 async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<bool, MembershipError> {
     if !is_planted(Bug::MoveReportedByOldLeader) {
         replica.read_barrier().await?;

@@ -7,27 +7,41 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_storage::log::RepairState;
-use highwater_storage::{Log, ReadError};
-use highwater_types::{EntryId, LogIndex};
+use highwater_storage::{Entry, EntryKind, Log, ReadError};
+use highwater_types::{EntryId, LogIndex, Offset};
+use openraft::EntryPayload;
+use openraft::entry::RaftEntry as _;
 use tokio::sync::watch;
 
 use super::replica::Replica;
 use super::supervisor::ReplicaFailure;
+use super::types::{Command, LogId, RaftEntry, log_id};
 use crate::runtime::blocking;
 
-/// Replication waits for a repair for 8 s, which is less than a shutdown waits for its task.
-const REPAIR_PAUSE: Duration = Duration::from_millis(100);
-const REPAIR_PAUSES_MAX: u32 = 80;
+/// Where replication cannot do without a repair, it waits for 8 s, which is less than a shutdown waits for its task.
+pub(super) const REPAIR_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const REPAIR_PAUSES_MAX: u32 = 80;
 
-/// Gives the node time to repair the first entry for another replica, where damage stops this one.
-pub(super) async fn await_repair(log: &Log, index: LogIndex) {
-    if log.last_sealed() < Some(index) {
-        return;
-    }
+/// Returns what a read for replication gives openraft for a damaged entry, because an error would stop the Raft group.
+/// It is never sent, and no replica would accept it: it is a batch without a header.
+pub(super) fn placeholder(id: EntryId) -> RaftEntry {
+    let entry = Entry { id, kind: EntryKind::Data, base_offset: Offset::ZERO, record_count: 0, payload: Bytes::new() };
+    RaftEntry::new(log_id(id), EntryPayload::Normal(Command::Stored(entry)))
+}
+
+/// Returns the ID of the damaged entry if a read has returned its [`placeholder`], which is then its only entry.
+pub(super) fn placeholder_in(entries: &[RaftEntry]) -> Option<LogId> {
+    let EntryPayload::Normal(Command::Stored(first)) = &entries.first()?.payload else { return None };
+    (first.kind == EntryKind::Data && first.payload.is_empty()).then(|| log_id(first.id))
+}
+
+/// Gives the node time to repair an entry if the damage also hides its term, so that it can have no placeholder.
+pub(super) async fn await_id(log: &Log, index: LogIndex) {
     for _ in 0..REPAIR_PAUSES_MAX {
-        let Err(ReadError::Corrupt(damage)) = log.read_entries(index, index.next(), 0) else { return };
+        let Err(ReadError::Corrupt(damage)) = log.id_at(index) else { return };
         if log.note_damage(&damage) != Some(RepairState::Due) {
             return;
         }
@@ -68,11 +82,16 @@ pub(super) fn contradicts(leader_log: impl IntoIterator<Item = EntryId>, committ
 }
 
 impl Replica {
-    /// Reports damage that a reader found in the log. If other members have the same entries, the replica stops. The
-    /// only replica of a Raft group continues with what is readable.
+    /// Returns whether no other node is certain to have a copy of the log. A learner may have nothing yet.
+    pub fn is_only_voter(&self) -> bool {
+        self.status().members.all_voters().iter().all(|voter| *voter == self.node())
+    }
+
+    /// Reports damage that a reader found in the log. If other voters have the same entries, the replica stops. The
+    /// only voter of a Raft group continues with what is readable.
     pub fn report_damage<'a>(&'a self, damage: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if self.status().members.all().len() >= 2 {
+            if !self.is_only_voter() {
                 self.raft_group().damage.abandon_log(damage).await;
             }
         })

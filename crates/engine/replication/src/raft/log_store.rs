@@ -15,6 +15,8 @@
 //! Appends are made inline (`docs/adr/025`). Truncation and purge sync the disk, so they run on other
 //! threads.
 
+mod outgoing;
+
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
@@ -209,39 +211,6 @@ impl LogStore {
         })
     }
 
-    /// Returns the first entries of a range, as many as one request to another replica carries. Only damage to the first
-    /// one is an error: the probes of a leader carry old entries, which the other replica may not need.
-    pub(super) fn for_replication(&self, mut next: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
-        let (mut entries, mut count, mut bytes) = (Vec::new(), 0, 0);
-        loop {
-            let end = LogIndex::new(below.min(next + REPLICATE_ENTRIES_MAX - count));
-            let read = match self.log.read_entries(LogIndex::new(next), end, REPLICATE_BYTES_MAX) {
-                Err(ReadError::Corrupt(damage)) => {
-                    self.log.note_damage(&damage);
-                    if !entries.is_empty() {
-                        return Ok(entries);
-                    }
-                    self.read(next, next + 1, 0)?
-                }
-                read => read.map_err(|error| self.unreadable(error))?,
-            };
-            // A run uses up many indexes of a read, so there may be room for another read.
-            let has_run = read.iter().any(|entry| entry.kind == EntryKind::Joined);
-            entries.reserve(read.len());
-            for entry in read {
-                (next, count, bytes) = (entry.next_index().get(), count + 1, bytes + entry.payload.len());
-                // A run that ends after the range would be sent twice.
-                if !entries.is_empty() && (next > below || bytes > REPLICATE_BYTES_MAX) {
-                    return Ok(entries);
-                }
-                push_expanded(&mut entries, entry, below)?;
-            }
-            if !has_run || next >= below || count == REPLICATE_ENTRIES_MAX {
-                return Ok(entries);
-            }
-        }
-    }
-
     fn id_at(&self, index: LogIndex) -> io::Result<Option<EntryId>> {
         self.log.id_at(index).map_err(|error| self.unreadable(error))
     }
@@ -371,9 +340,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        // A purged entry is an error here, not a gap.
-        super::damage::await_repair(&self.log, LogIndex::new(start)).await;
-        self.for_replication(start, end)
+        self.for_core(start, end).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

@@ -186,10 +186,13 @@ impl Replica {
     async fn wait_until_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
         let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
         let mut now = progress()?;
+        // Damage in a sealed segment can hold up a newcomer for good, however few entries follow it.
+        let sealed = self.log().last_sealed();
+        let is_ready = |now: Matched| is_near(now) && now.matched >= sealed;
         let core = self.core().await.map_err(|_| MembershipError::Stopped)?;
         let catching_up = async {
             let mut metrics = core.metrics();
-            while !is_near(now) {
+            while !is_ready(now) {
                 let before = now.matched;
                 let advancing = async {
                     while now.matched <= before {
@@ -209,7 +212,7 @@ impl Replica {
             return Err(error);
         }
         let Matched { matched, end } = progress()?;
-        if is_near(now) { Ok(()) } else { Err(MembershipError::NotCaughtUp { node, matched, end }) }
+        if is_ready(now) { Ok(()) } else { Err(MembershipError::NotCaughtUp { node, matched, end }) }
     }
 }
 

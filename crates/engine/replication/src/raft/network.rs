@@ -3,6 +3,7 @@
 
 mod appends;
 mod client;
+mod damaged_entry;
 mod probe;
 
 use std::sync::Arc;

@@ -31,7 +31,8 @@ pub struct PeerProgress {
     pub node: NodeId,
     /// Set if its acknowledgement counts for a majority.
     pub is_voter: bool,
-    /// The last entry that it is known to have on disk; `None` before it has answered.
+    /// The last entry that it is known to have on disk; `None` before it has answered, and while damage in the
+    /// leader's log holds it up: it is then not in sync, however few entries it lacks.
     pub matched: Option<LogIndex>,
     /// The time since its last answer, in milliseconds; `None` before the first one.
     pub heard_ms: Option<u64>,
@@ -110,6 +111,10 @@ impl Replica {
     /// Returns the current status of this replica.
     pub fn status(&self) -> ReplicaStatus {
         let view = self.raft_group().view.get();
+        let of_peer = |peer| {
+            let known = progress(peer, &view, &self.raft_group().timer);
+            PeerProgress { matched: known.matched.filter(|matched| !self.has_damage_after(*matched)), ..known }
+        };
         ReplicaStatus {
             group: self.group().to_owned(),
             leadership: self.current_leadership(),
@@ -119,8 +124,13 @@ impl Replica {
             committed_index: view.committed.map(|id| id.index),
             applied_index: view.applied.map(|id| id.index),
             is_recovering: self.is_recovering(),
-            peers: view.peers.iter().map(|peer| progress(peer, &view, &self.raft_group().timer)).collect(),
+            peers: view.peers.iter().map(of_peer).collect(),
         }
+    }
+
+    fn has_damage_after(&self, index: LogIndex) -> bool {
+        let log = self.log();
+        log.last_sealed() > Some(index) && log.damaged_segments().iter().any(|segment| segment.last_index > index)
     }
 
     /// Returns whether a majority of the voters has answered this leader within the last election timeout. If this

@@ -27,6 +27,7 @@ use super::probe::{Search, VotersLogs};
 use crate::peer::{Answer, Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::config::HEARTBEAT_MS;
+use crate::raft::damage::{DamageHandler, placeholder_in};
 use crate::raft::power_loss::{LogEnd, VotersLoss};
 use crate::raft::raft_groups::WeakRaftGroups;
 use crate::raft::state_transfer::saved_state;
@@ -113,7 +114,17 @@ impl GroupNetwork {
         let (peers, target, progress) = (self.peers.clone(), NodeId::new(target), Progress::new(self.catch_up.clone()));
         let search = Search::new(self.voters_logs.clone(), target);
         let (voters_loss, groups) = (self.voters_loss.clone(), self.groups.clone());
-        ReplicaClient { peers, key: self.key, target, lane, progress, search, voters_loss, groups }
+        ReplicaClient {
+            peers,
+            key: self.key,
+            target,
+            lane,
+            progress,
+            search,
+            voters_loss,
+            groups,
+            uncommitted_pauses: 0,
+        }
     }
 }
 
@@ -140,9 +151,15 @@ pub(crate) struct ReplicaClient {
     search: Search,
     voters_loss: VotersLoss,
     groups: WeakRaftGroups,
+    /// How often in a row the replica has lacked a damaged entry that is not known to be committed.
+    pub(super) uncommitted_pauses: u32,
 }
 
 impl ReplicaClient {
+    pub(super) fn damage_handler(&self) -> Option<DamageHandler> {
+        Some(self.groups.upgrade()?.get(self.key)?.damage.clone())
+    }
+
     fn peers(&self) -> Result<&Peers, PeerError> {
         self.peers.as_ref().ok_or(PeerError::UnknownNode { node: self.target })
     }
@@ -181,7 +198,7 @@ impl ReplicaClient {
         RPCError::Unreachable(Unreachable::from_string(format!("node {node} did not answer within {ms} ms")))
     }
 
-    async fn heartbeat(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Appended {
+    pub(super) async fn heartbeat(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Appended {
         let prev = request.prev_log_id;
         match self.call(Lane::Urgent, Timing::Soon, &Request::Append(request), within).await? {
             Reply::Append(response) => stream_result(response, prev, prev),
@@ -251,6 +268,12 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             }
             let peers = self.peers().map_err(unreachable)?.clone();
             peers.wait_until_up(self.target, LINK_TIMEOUT).await;
+            if let Some(entry) = placeholder_in(&first.entries) {
+                let appended = self.ask_for_damaged(first, entry).await?;
+                return Ok(Box::pin(futures_util::stream::iter([Ok(appended)])) as Responses<'s>);
+            }
+            // openraft begins its next stream with the request that ends this one.
+            let input = input.take_while(|request| std::future::ready(placeholder_in(&request.entries).is_none()));
             let appends = Appends::new(self, peers, input, first);
             Ok(Box::pin(futures_util::stream::unfold(appends, Appends::next)) as Responses<'s>)
         })

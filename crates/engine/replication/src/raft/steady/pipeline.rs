@@ -185,7 +185,7 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Returns `None` if the entries were purged or joined.
+    /// Returns `None` if the entries were purged or joined, or the first one is damaged.
     fn next_entries(&self, last: EntryId, store: &LogStore) -> io::Result<Option<Vec<RaftEntry>>> {
         if self.sent == last {
             return Ok(Some(Vec::new()));
@@ -195,7 +195,8 @@ impl Pipeline {
         }
         let next = self.sent.index.next().get();
         let entries = store.for_replication(next, last.index.next().get().min(next + JOINED_ENTRIES_MAX))?;
-        Ok(entries.iter().all(|entry| joined::run_of(entry).is_none()).then_some(entries))
+        let is_plain = entries.iter().all(|entry| joined::run_of(entry).is_none());
+        Ok((is_plain && !entries.is_empty()).then_some(entries))
     }
 
     /// Puts requests on the link, and handles the answers that have arrived.

@@ -5,8 +5,9 @@ use std::io::IoSlice;
 use std::path::Path;
 use std::time::Duration;
 
-use highwater_storage::EntryKind;
 use highwater_storage::disk::Disk;
+use highwater_storage::{EntryKind, RetentionPolicy, inspect};
+use highwater_types::NodeId;
 use tokio::time::timeout;
 
 use super::cluster::{Cluster, Member, TIMEOUT, write};
@@ -44,13 +45,17 @@ fn wipe_end(rig: &Rig, bytes: usize) {
     file.sync_data().unwrap();
 }
 
-async fn until_recovered(member: &Member) {
-    let recovered = async {
-        while member.replica.is_recovering() || member.rig.data.is_recovering(KEY) {
+async fn until(what: &str, is_so: impl Fn() -> bool) {
+    let reached = async {
+        while !is_so() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(TIMEOUT, recovered).await.expect("it catches up");
+    timeout(TIMEOUT, reached).await.expect(what);
+}
+
+async fn until_recovered(member: &Member) {
+    until("it catches up", || !member.replica.is_recovering() && !member.rig.data.is_recovering(KEY)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -197,4 +202,65 @@ async fn the_only_replica_is_never_set_aside() {
     assert!(refused.is_damage(), "{refused}");
     assert!(refused.to_string().contains("manifest"), "{refused}");
     assert!(!rig.data.is_recovering(KEY));
+}
+
+/// Seals the active segment, and flips a bit of an entry.
+fn flip_sealed_entry(member: &Member, index: u64) {
+    member.log.seal().unwrap();
+    let disk = &member.rig.disk;
+    let found =
+        inspect::log_files(disk, &member.rig.data.log_path(KEY)).unwrap().segments.into_iter().find_map(|file| {
+            let mut frames = inspect::segment(disk, &file.path).unwrap().map(Result::unwrap);
+            Some((frames.find(|frame| frame.header.unwrap().id.index.get() == index)?.position, file.path))
+        });
+    let (position, path) = found.unwrap();
+    disk.flip_bit(&path, position + 50, 0).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_newcomer_waits_at_damage_without_a_vote_until_the_entry_is_deleted() {
+    let cluster = Cluster::start_with_spare(1).await;
+    let (leader, newcomer) = (cluster.leader(&[]).await, NodeId::new(4));
+    let end = write(leader, 40).await;
+    cluster.until_committed(end, (1..=3).map(NodeId::new)).await;
+    flip_sealed_entry(leader, 5);
+
+    let voters = [leader.node, newcomer].into();
+    let refusal = leader.replica.change_members(&voters).await.unwrap_err().to_string();
+    assert!(refusal.contains("has not caught up yet (it has entry 4,"), "{refusal}");
+    let end = write(leader, 5).await;
+    assert!(!leader.rig.data.is_marked_damaged(KEY));
+
+    leader.replica.maintain().await.unwrap();
+    let (policy, committed) =
+        (RetentionPolicy { age_ms_max: None, bytes_max: Some(8_192) }, *leader.replica.committed().borrow());
+    let boundary = leader.log.retention_boundary(&policy, leader.rig.clock.now(), committed).unwrap();
+    leader.replica.trim(boundary).await.unwrap();
+    leader.replica.change_members(&voters).await.unwrap();
+    cluster.until_committed(end, [newcomer]).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_gives_up_its_log_for_a_damaged_entry_that_it_cannot_commit() {
+    let mut cluster = Cluster::start().await;
+    let leader = cluster.leader(&[]).await;
+    write(leader, 1).await;
+    let others: Vec<_> = cluster.members.iter().filter(|member| member.node != leader.node).collect();
+    others.iter().for_each(|other| cluster.network.cut(&leader.address, &other.address));
+    cluster.network.cut(&others[0].address, &others[1].address);
+    let proposals = (0..20).map(|_| leader.replica.propose(EntryKind::Data, batch(2, 250, None)));
+    tokio::select! {
+        () = until("they are in its log", || leader.log.state().log_end.get() == 42) => {}
+        outcomes = futures_util::future::join_all(proposals) => panic!("{outcomes:?}"),
+    }
+    flip_sealed_entry(leader, 5);
+    let (leader, behind, away) = (leader.node, others[0].node, others[1].node);
+    cluster.stop(away, true).await;
+    // The entries that are on their way must not arrive.
+    let rig = cluster.stop(behind, false).await;
+    cluster.network.heal_all();
+    cluster.restart(rig, behind).await;
+    until("it gives up", || cluster.member(leader).rig.data.is_marked_damaged(KEY)).await;
+    cluster.shutdown().await;
 }
