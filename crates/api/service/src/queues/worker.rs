@@ -57,7 +57,7 @@ pub struct Deliveries {
     /// True if there are none because of a limit of messages in flight.
     pub is_over_limit: bool,
     /// True if there are none because the next one has not arrived from the bucket, or is damaged.
-    pub awaits_bucket: bool,
+    pub is_next_unreadable: bool,
     pub(super) bytes: usize,
 }
 

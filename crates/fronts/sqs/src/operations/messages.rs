@@ -65,7 +65,7 @@ impl Sqs {
         check_id("ReceiveRequestAttemptId", attempt_id)?;
         worker.repeat_id = attempt_id.filter(|_| lease_ms > 0).map(str::to_owned);
         let reply = worker.receive(max, wait).await?;
-        if reply.awaits_bucket {
+        if reply.is_next_unreadable {
             return Err(SqsError::new(
                 ErrorKind::ServiceUnavailable,
                 "The next message has not arrived from the bucket, or is damaged. Try again, and see 'highwater cluster \

@@ -53,7 +53,7 @@ pub(super) struct QueueHost<'a> {
     /// Nothing is delivered while the next message comes from the bucket, or is damaged.
     download: Option<Download>,
     /// True if the last download did not end in time, and no message was read since.
-    is_bucket_late: bool,
+    is_read_late: bool,
     /// True if a call has waited for the dead letters in vain, and they have not all arrived since.
     is_target_late: bool,
     published: Rate,
@@ -79,7 +79,7 @@ impl<'a> QueueHost<'a> {
             inherited_end,
             claims_until,
             download: None,
-            is_bucket_late: false,
+            is_read_late: false,
             is_target_late: false,
             published: Rate::new(now),
             delivered: Rate::new(now),

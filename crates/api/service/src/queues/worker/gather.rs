@@ -132,7 +132,7 @@ impl Gathering<'_> {
         let (mut reply, permit) =
             self.worker.take(partition, self.left, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;
         let now = service.clock.instant();
-        (taken.is_over_limit, taken.awaits_bucket) =
+        (taken.is_over_limit, taken.is_next_unreadable) =
             (reply.is_over_limit, reply.awaited.is_some() && reply.deliveries.is_empty());
         if taken.messages.is_empty() && reply.deliveries.is_empty() {
             self.skipped.note(partition, &reply, now);

@@ -106,7 +106,7 @@ impl Leader<'_> {
             let wanted = max - taking.len();
             self.queue.take_more(&mut taking, wanted, &terms, &mut records).await?;
             match (taking.len(), taking.awaited.take(), taking.stall) {
-                (0, Some(offset), _) => self.await_bucket(offset).await?,
+                (0, Some(offset), _) => self.await_readable(offset).await?,
                 (0, ..) if records.next_bytes > 0 => records = Records::within(records.next_bytes, ""),
                 (_, None, Some(Stall::Unscanned)) if taking.len() < max => self.queue.until_scanned().await?,
                 _ => break,
@@ -120,7 +120,7 @@ impl Leader<'_> {
         Ok(leases.into_iter().zip(records.take().into_iter().filter_map(Body::into_record)).collect())
     }
 
-    async fn await_bucket(&self, offset: Offset) -> Result<()> {
+    async fn await_readable(&self, offset: Offset) -> Result<()> {
         match self.queue.download(offset).await {
             true => Ok(()),
             false => Err(ApiError::new(
@@ -191,7 +191,7 @@ impl Leader<'_> {
         for &offset in offsets {
             let body = match reader.read(self.queue, offset, &[]).await {
                 Err(error) if error.is_unreadable() => {
-                    self.await_bucket(offset).await?;
+                    self.await_readable(offset).await?;
                     reader.read(self.queue, offset, &[]).await?
                 }
                 body => body?,

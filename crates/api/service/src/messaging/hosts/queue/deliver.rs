@@ -38,7 +38,7 @@ impl QueueHost<'_> {
     /// Is ready when the wait for the bucket ends.
     pub(super) fn poll_download(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(download) = &mut self.download else { return Poll::Pending };
-        self.is_bucket_late = !ready!(download.as_mut().poll(context));
+        self.is_read_late = !ready!(download.as_mut().poll(context));
         self.download = None;
         Poll::Ready(())
     }
@@ -70,7 +70,7 @@ impl QueueHost<'_> {
     async fn hold(&mut self, max: usize) -> Result<impl Iterator<Item = (Lease, Body)> + use<>> {
         let (taken, bodies) = self.store.hold(max).await?;
         self.download = taken.awaited.map(|offset| self.store.queue.download(offset));
-        self.is_bucket_late &= bodies.is_empty();
+        self.is_read_late &= bodies.is_empty();
         Ok(taken.leases.into_iter().zip(bodies))
     }
 
@@ -101,7 +101,7 @@ impl QueueHost<'_> {
             }
             self.return_to_queue(vec![(lease.token, Outcome::Unsent)]).await?;
         }
-        Ok(self.is_bucket_late.then(Answer::default))
+        Ok(self.is_read_late.then(Answer::default))
     }
 
     /// Notes that a consumer has a message, unless that finds no memory.
