@@ -87,6 +87,22 @@ async fn a_single_node_continues_past_damage_in_a_partition_a_coordinator_and_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_that_damage_holds_up_can_be_cancelled() {
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    cluster.start().await;
+    run(&cluster, "topic create orders -p 1 -r 1").ok();
+    run(&cluster, "cluster move orders --to 1 --wait").ok();
+    produce(&cluster, "orders", &["before", "damaged", "after"]);
+    damage_text(&cluster, "damaged");
+    run(&cluster, "cluster move orders --to 2").ok();
+    assert!(run(&cluster, "cluster move orders --to 3").stderr.contains("cancel it first"));
+
+    run(&cluster, "cluster move orders --cancel --wait").ok();
+    assert!(run(&cluster, "cluster move orders --cancel").stderr.contains("is not moving"));
+    assert_eq!(run(&cluster, "consume orders --offset 2 --exit-at-end").ok().text(), "after\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tiered_partition_loses_nothing_that_the_bucket_has() {
     let bucket = tempfile::tempdir().expect("a folder");
     let url = bucket.path().to_str().expect("a path in text");

@@ -107,8 +107,12 @@ pub(crate) enum ClusterVerb {
         #[arg(long, value_name = "PARTITION", default_value_t = 0)]
         partition: u32,
         /// The nodes that are to hold the partition, such as 1,2,4; the first becomes the leader
-        #[arg(long, value_name = "NODES", value_delimiter = ',', required = true)]
+        #[arg(long, value_name = "NODES", value_delimiter = ',', required_unless_present = "cancel")]
         to: Vec<u64>,
+        /// Cancel the partition's move; the cluster starts another one if it needs that for a decommission, or for the
+        /// topic's number of replicas
+        #[arg(long, conflicts_with = "to")]
+        cancel: bool,
         #[command(flatten)]
         wait: WaitArgs,
     },
@@ -179,7 +183,10 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             let done = format!("node {to} leads partition {partition} of {topic}");
             wait.report(|| wait::transfer(admin, &topic, partition, to), begun, done).await
         }
-        ClusterVerb::Move { topic, partition, to, wait } => {
+        ClusterVerb::Move { topic, partition, cancel: true, wait, .. } => {
+            cancel_move(admin, &topic, PartitionId::new(partition), wait).await
+        }
+        ClusterVerb::Move { topic, partition, to, wait, .. } => {
             let (partition, to) = (PartitionId::new(partition), to.into_iter().map(NodeId::new).collect::<Vec<_>>());
             admin.move_replicas(topic.as_str(), partition, &to).await.about(&topic)?;
             let begun = format!("partition {partition} of {topic} is moving to nodes {}", list(&to));
@@ -205,6 +212,13 @@ fn check_confirmed(verb: &ClusterVerb) -> Result<(), CliError> {
         ClusterVerb::Remove { node, yes: false, .. } => format!("removes node {node} permanently"),
         _ => return Ok(()),
     }))
+}
+
+async fn cancel_move(admin: &Admin, topic: &TopicName, partition: PartitionId, wait: WaitArgs) -> Result<(), CliError> {
+    admin.cancel_move(topic.as_str(), partition).await.about(topic)?;
+    let begun = format!("partition {partition} of {topic} is moving back");
+    let done = format!("partition {partition} of {topic} is no longer moving");
+    wait.report(|| wait::any_move(admin, topic, partition), begun, done).await
 }
 
 async fn report_removal(admin: &Admin, node: NodeId, wait: WaitArgs) -> Result<(), CliError> {

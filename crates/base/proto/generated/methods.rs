@@ -20,6 +20,7 @@ pub const REMOVE_NODE: Method<v1::RemoveNodeRequest, v1::RemoveNodeResponse> = M
 pub const BALANCE: Method<v1::BalanceRequest, v1::BalanceResponse> = Method::new("/highwater.v1.AdminService/Balance");
 pub const TRANSFER_LEADER: Method<v1::TransferLeaderRequest, v1::TransferLeaderResponse> = Method::new("/highwater.v1.AdminService/TransferLeader");
 pub const MOVE_REPLICAS: Method<v1::MoveReplicasRequest, v1::MoveReplicasResponse> = Method::new("/highwater.v1.AdminService/MoveReplicas");
+pub const CANCEL_MOVE: Method<v1::CancelMoveRequest, v1::CancelMoveResponse> = Method::new("/highwater.v1.AdminService/CancelMove");
 pub const CREATE_USER: Method<v1::CreateUserRequest, v1::CreateUserResponse> = Method::new("/highwater.v1.AdminService/CreateUser");
 pub const SET_PASSWORD: Method<v1::SetPasswordRequest, v1::SetPasswordResponse> = Method::new("/highwater.v1.AdminService/SetPassword");
 pub const SET_ROLES: Method<v1::SetRolesRequest, v1::SetRolesResponse> = Method::new("/highwater.v1.AdminService/SetRoles");

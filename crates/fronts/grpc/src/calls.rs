@@ -157,6 +157,7 @@ calls! {
     "/highwater.v1.AdminService/Balance" => Client::balance,
     "/highwater.v1.AdminService/TransferLeader" => Client::transfer_leader,
     "/highwater.v1.AdminService/MoveReplicas" => Client::move_replicas,
+    "/highwater.v1.AdminService/CancelMove" => Client::cancel_move,
     "/highwater.v1.AdminService/CreateUser" => Client::create_user,
     "/highwater.v1.AdminService/SetPassword" => Client::set_password,
     "/highwater.v1.AdminService/SetRoles" => Client::set_roles,

@@ -174,6 +174,13 @@ impl Service {
         Ok(v1::MoveReplicasResponse {})
     }
 
+    /// Cancels the move of a partition.
+    pub(crate) async fn cancel_move(&self, request: v1::CancelMoveRequest) -> Result<v1::CancelMoveResponse> {
+        let partition = self.existing_partition(&request.topic, request.partition)?;
+        reassignments::cancel(self, partition).await.map_err(|error| error.failure)?;
+        Ok(v1::CancelMoveResponse {})
+    }
+
     /// Plans the first steps of balancing, from the metadata that this node has.
     fn planned_moves(&self) -> Vec<v1::PlannedMove> {
         let image = self.router.image();

@@ -143,6 +143,8 @@ calls! {
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     /// Moves the replicas of a partition to other nodes.
     move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
+    /// Cancels the move of a partition.
+    cancel_move(CancelMoveRequest) -> CancelMoveResponse;
     create_user(CreateUserRequest) -> CreateUserResponse;
     /// Replaces the password of a user.
     set_password(SetPasswordRequest) -> SetPasswordResponse;

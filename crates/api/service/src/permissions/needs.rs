@@ -163,6 +163,7 @@ needs! {
     BalanceRequest(_) [validate_only] => [Access::cluster(Alter)];
     TransferLeaderRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
     MoveReplicasRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
+    CancelMoveRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
 
     CreateUserRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
     SetPasswordRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];

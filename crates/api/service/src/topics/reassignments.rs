@@ -106,7 +106,7 @@ pub(crate) async fn reassign(
 }
 
 /// Cancels the move of a partition.
-async fn cancel(service: &Service, at: TopicPartition) -> Result<(), ReassignmentError> {
+pub(crate) async fn cancel(service: &Service, at: TopicPartition) -> Result<(), ReassignmentError> {
     let Err(failure) = submit(service, Command::CancelMove { partition: at }).await else { return Ok(()) };
     // A move can also be refused because it adds no replicas, and so cannot be cancelled.
     let is_moving = service.router.image().assignment(at).is_some_and(Assignment::is_moving);

@@ -15,7 +15,7 @@ use crate::clock;
 use crate::console::remark;
 use crate::error::CliError;
 use crate::output::OutputArgs;
-use crate::text::count;
+use crate::text::{count, list};
 
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -144,6 +144,12 @@ pub(super) async fn replica_move(admin: &Admin, topic: &TopicName, partition: Pa
         Some(0) | None => "it is moving".to_owned(),
         Some(lag) => format!("it is moving: {lag} records remain to be copied"),
     }))
+}
+
+/// Checks whether a partition is moving.
+pub(super) async fn any_move(admin: &Admin, topic: &TopicName, partition: PartitionId) -> Remaining {
+    let moving = find_partition(admin, topic, partition).await?.filter(|found| !found.target.is_empty());
+    Ok(moving.map(|found| format!("it is moving to nodes {}", list(&found.target))))
 }
 
 const NOT_THERE_YET: &str = "it does not exist yet";

@@ -267,6 +267,16 @@ impl Admin {
         let message = v1::MoveReplicasRequest { topic, partition: partition.get(), replicas };
         self.call(RetryPolicy::OnlyIfNotDone, message, drop).await
     }
+
+    /// Cancels the move of a partition, which returns to the nodes that it had. Returns when this is decided.
+    ///
+    /// # Errors
+    /// Fails if the partition does not exist or is not moving, if the move only removes replicas, or if the request
+    /// fails.
+    pub async fn cancel_move(&self, topic: &str, partition: PartitionId) -> Result<(), RequestError> {
+        let message = v1::CancelMoveRequest { topic: topic_name(topic)?.to_string(), partition: partition.get() };
+        self.call(RetryPolicy::OnlyIfNotDone, message, drop).await
+    }
 }
 
 wire_structs! {

@@ -49,6 +49,7 @@ methods! {
     balance, BALANCE(BalanceRequest) -> BalanceResponse;
     transfer_leader, TRANSFER_LEADER(TransferLeaderRequest) -> TransferLeaderResponse;
     move_replicas, MOVE_REPLICAS(MoveReplicasRequest) -> MoveReplicasResponse;
+    cancel_move, CANCEL_MOVE(CancelMoveRequest) -> CancelMoveResponse;
     create_user, CREATE_USER(CreateUserRequest) -> CreateUserResponse;
     set_password, SET_PASSWORD(SetPasswordRequest) -> SetPasswordResponse;
     set_roles, SET_ROLES(SetRolesRequest) -> SetRolesResponse;

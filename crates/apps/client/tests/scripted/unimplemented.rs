@@ -35,6 +35,7 @@ macro_rules! unimplemented_operator_methods {
             balance(BalanceRequest) -> BalanceResponse;
             transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
             move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
+            cancel_move(CancelMoveRequest) -> CancelMoveResponse;
             create_user(CreateUserRequest) -> CreateUserResponse;
             set_password(SetPasswordRequest) -> SetPasswordResponse;
             set_roles(SetRolesRequest) -> SetRolesResponse;

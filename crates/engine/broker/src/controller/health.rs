@@ -280,7 +280,8 @@ impl<'a> Checks<'a> {
             return self.note(Critical, "controller-missing", text, advice);
         };
         let voters: BTreeSet<NodeId> = leader.voters.iter().copied().map(NodeId::new).collect();
-        let (all, members) = (voters.len(), self.image.members().len());
+        let staying = self.image.members().filter(|member| member.state != NodeState::Decommissioning);
+        let (all, members) = (voters.len(), staying.count());
         let up = voters.into_iter().filter(|node| !self.is_fenced(*node) && self.answers(*node)).count();
         if all > 1 && up <= all / 2 + 1 && up < all {
             let text = format!("{up} of the {all} metadata voters are up; if one more fails, the quorum is lost");
@@ -345,14 +346,14 @@ impl<'a> Checks<'a> {
         if !dead.is_empty() {
             let text =
                 format!("{name} is moving ({assignment}), and cannot continue: [{}] do not answer", node_list(dead));
-            let advice = "bring them back, or cancel the move with `kafka-reassign-partitions.sh --cancel`";
+            let advice = "bring them back, or cancel the move with `highwater cluster move --cancel`";
             return self.note(Warning, "move-stuck", text, advice);
         }
         let age = age.filter(|age| *age >= MOVE_AGE_MAX);
         match age.and_then(|age| Some((stall_reason(assignment, leader)?, age.as_secs()))) {
             Some((reason, age)) => {
                 let text = format!("{name} has been moving for {age} s ({assignment}) and makes no progress: {reason}");
-                let advice = "check the logs of its leader and of the new nodes; `kafka-reassign-partitions.sh --cancel` \
+                let advice = "check the logs of its leader and of the new nodes; `highwater cluster move --cancel` \
                               cancels it";
                 self.note(Warning, "move-stuck", text, advice);
             }

@@ -202,6 +202,15 @@ fn a_decommission_that_cannot_go_on_is_told_from_one_that_does() {
 }
 
 #[test]
+fn no_third_voter_is_expected_while_one_of_three_nodes_leaves() {
+    let (mut image, mut reports) = (image(), reports());
+    reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[0].voters.pop();
+    assert_eq!(kinds(&image, &reports), [(Warning, "controller-few-voters")]);
+    image.replay(&MetadataRecord::NodeStateSet { node: node(3), state: NodeState::Decommissioning, successor: None });
+    assert_eq!(kinds(&image, &reports), [(Warning, "decommission-stuck")]);
+}
+
+#[test]
 fn replicas_that_need_not_share_a_rack_are_warned_of() {
     let (mut image, policy) = (image(), highwater_metadata::Policy::default());
     let register = |image: &mut MetadataImage, number, rack: &str| {
