@@ -159,13 +159,12 @@ impl ReassignmentExecutor {
             if left.is_empty() || self.clock.instant() >= deadline {
                 return left.len();
             }
-            stream::iter(left)
-                .for_each_concurrent(HAND_OVERS_MAX, |(id, replica, to)| async move {
-                    if let Err(error) = self.transfer_leader(id, &replica, to).await {
-                        tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred");
-                    }
-                })
-                .await;
+            let transfers = stream::iter(left).for_each_concurrent(HAND_OVERS_MAX, |(id, replica, to)| async move {
+                if let Err(error) = self.transfer_leader(id, &replica, to).await {
+                    tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred");
+                }
+            });
+            let _counted_by_the_next_round = tokio::time::timeout_at(deadline, transfers).await;
             tokio::time::sleep(CHECK_PAUSE).await;
         }
     }

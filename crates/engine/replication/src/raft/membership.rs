@@ -147,6 +147,7 @@ impl Replica {
                 for newcomer in voters.difference(&members.voters) {
                     self.wait_until_caught_up(*newcomer).await?;
                 }
+                self.wait_for_majority_of(voters).await?;
                 // Removed voters stay learners for now, so that they still receive the entry of the change.
                 let ids = voters.iter().copied().map(raft_node).collect();
                 self.commit(ChangeMembers::ReplaceAllVoters(ids), true).await?;
@@ -182,7 +183,21 @@ impl Replica {
         }
     }
 
-    /// Waits until a newcomer has nearly the whole log, as long as it makes progress.
+    /// Waits for the voters that lack sealed entries, if the others are no majority. Nothing would be committed from the
+    /// change on until they have caught up, which damage can prevent.
+    async fn wait_for_majority_of(&self, voters: &BTreeSet<NodeId>) -> Result<(), MembershipError> {
+        let sealed = self.log().last_sealed();
+        let lags = |node: &NodeId| *node != self.node() && self.progress_of(*node).and_then(|it| it.matched) < sealed;
+        let behind: Vec<NodeId> = voters.iter().copied().filter(lags).collect();
+        if 2 * behind.len() >= voters.len() {
+            for node in behind {
+                self.wait_until_caught_up(node).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until a member has nearly the whole log, as long as it makes progress.
     async fn wait_until_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
         let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
         let mut now = progress()?;

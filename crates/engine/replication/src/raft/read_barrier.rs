@@ -4,6 +4,8 @@
 //! Never: trusts a lease. A process that was paused wakes up with a lease that still looks valid. Only heartbeats sent
 //! after the read request prove the leadership.
 
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
 use highwater_types::{NodeId, Offset};
 use openraft::ReadPolicy;
@@ -12,6 +14,10 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use super::inbox::Input;
 use super::replica::Replica;
 use super::types::Raft;
+
+/// A new leader also waits for the commit of its first entry. That never comes while the replicas that answer it cannot
+/// take the entries before that one.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An error of [`Replica::read_barrier`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +41,7 @@ impl Replica {
     /// with one replica.
     ///
     /// # Errors
-    /// [`ReadBarrierError`], at the latest after the length of a leader's lease.
+    /// [`ReadBarrierError`], after the length of a leader's lease, or after some seconds if it cannot commit.
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<Offset, ReadBarrierError>> {
         Box::pin(async move {
             self.raft_group().inbox.ask(Input::Read).await.map_err(|_| ReadBarrierError::Stopped)??;
@@ -47,7 +53,8 @@ impl Replica {
 
 /// Has a majority confirm the leadership of a core, which also renews its lease.
 pub(super) async fn of_core(raft: &Raft) -> Result<(), ReadBarrierError> {
-    match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
+    let confirmed = tokio::time::timeout(COMMIT_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+    match confirmed.map_err(|_| ReadBarrierError::NoQuorum)? {
         Ok(_) => Ok(()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
             let leader = forward.leader_id.filter(|leader| leader != raft.node_id()).map(NodeId::new);

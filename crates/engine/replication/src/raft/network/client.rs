@@ -27,7 +27,7 @@ use super::probe::{Search, VotersLogs};
 use crate::peer::{Answer, Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::config::HEARTBEAT_MS;
-use crate::raft::damage::{DamageHandler, placeholder_in};
+use crate::raft::damage::placeholder_in;
 use crate::raft::power_loss::{LogEnd, VotersLoss};
 use crate::raft::raft_groups::WeakRaftGroups;
 use crate::raft::state_transfer::saved_state;
@@ -150,16 +150,12 @@ pub(crate) struct ReplicaClient {
     progress: Progress,
     search: Search,
     voters_loss: VotersLoss,
-    groups: WeakRaftGroups,
+    pub(super) groups: WeakRaftGroups,
     /// How often in a row the replica has lacked a damaged entry that is not known to be committed.
     pub(super) uncommitted_pauses: u32,
 }
 
 impl ReplicaClient {
-    pub(super) fn damage_handler(&self) -> Option<DamageHandler> {
-        Some(self.groups.upgrade()?.get(self.key)?.damage.clone())
-    }
-
     fn peers(&self) -> Result<&Peers, PeerError> {
         self.peers.as_ref().ok_or(PeerError::UnknownNode { node: self.target })
     }

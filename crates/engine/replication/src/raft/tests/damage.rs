@@ -264,3 +264,30 @@ async fn a_leader_gives_up_its_log_for_a_damaged_entry_that_it_cannot_commit() {
     until("it gives up", || cluster.member(leader).rig.data.is_marked_damaged(KEY)).await;
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_change_of_members_and_no_restart_leaves_only_a_replica_that_waits_at_damage() {
+    let mut cluster = Cluster::start().await;
+    let leader = cluster.leader(&[]).await.node;
+    let others: Vec<_> = cluster.nodes().into_iter().filter(|node| *node != leader).collect();
+    cluster.until_committed(write(cluster.member(leader), 1).await, cluster.nodes()).await;
+    let behind = cluster.stop(others[0], false).await;
+    write(cluster.member(leader), 20).await;
+    flip_sealed_entry(cluster.member(leader), 10);
+    cluster.restart(behind, others[0]).await;
+    let refusal = cluster.member(leader).replica.change_members(&[others[0]].into()).await.unwrap_err().to_string();
+    assert!(refusal.contains("has not caught up yet"), "{refusal}");
+    write(cluster.member(leader), 1).await;
+
+    cluster.stop(others[1], false).await;
+    let damaged = cluster.stop(leader, false).await;
+    cluster.restart(damaged, leader).await;
+    let Member { replica, rig, .. } = cluster.member(leader);
+    until("it leads", || replica.current_leadership().is_leader).await;
+    // Together these take longer than a leader waits for an entry that is not committed.
+    for _ in 0..2 {
+        timeout(TIMEOUT, replica.read_barrier()).await.expect("the barrier ends").unwrap_err();
+    }
+    assert!(!rig.data.is_marked_damaged(KEY));
+    cluster.shutdown().await;
+}
