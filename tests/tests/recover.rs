@@ -86,15 +86,40 @@ async fn a_single_node_continues_past_damage_in_a_partition_a_coordinator_and_th
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_that_damage_holds_up_can_be_cancelled() {
+/// Returns a cluster in which damage holds up the move of an only replica off node 1, and the damaged segment.
+async fn with_a_waiting_move() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
     cluster.start().await;
     run(&cluster, "topic create orders -p 1 -r 1").ok();
     run(&cluster, "cluster move orders --to 1 --wait").ok();
     produce(&cluster, "orders", &["before", "damaged", "after"]);
-    damage_text(&cluster, "damaged");
+    let segment = damage_text(&cluster, "damaged");
     run(&cluster, "cluster move orders --to 2").ok();
+    (cluster, segment)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_only_log_that_is_missing_during_a_move_is_not_replaced_and_holds_up_no_other() {
+    let (mut cluster, segment) = with_a_waiting_move().await;
+    cluster.stop(1).await;
+    let (folder, away) = (segment.parent().expect("its folder"), cluster.data(1).with_extension("away"));
+    std::fs::rename(folder, &away).expect("it can be moved");
+    cluster.start_one(1).await;
+    run(&cluster, "cluster move orders --cancel").ok();
+    run(&cluster, "topic create other -p 1 -r 1").ok();
+    run(&cluster, "cluster move other --to 1 --wait=30s").ok();
+    produce(&cluster, "other", &["new"]);
+    cluster.stop(1).await;
+
+    std::fs::rename(away, folder).expect("no new log is in its place");
+    assert!(recover(&cluster, 1, "logs --yes").ok().text().contains("offsets 1 to 1 are lost"));
+    cluster.start_one(1).await;
+    assert_records(&cluster, "orders", &[(0, "before"), (2, "after")]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_that_damage_holds_up_can_be_cancelled() {
+    let (cluster, _) = with_a_waiting_move().await;
     assert!(run(&cluster, "cluster move orders --to 3").stderr.contains("cancel it first"));
 
     run(&cluster, "cluster move orders --cancel --wait").ok();

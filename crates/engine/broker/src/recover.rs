@@ -127,6 +127,21 @@ impl StoppedNode {
         runtime.map_err(|error| failed(error.to_string()))?.block_on(read).map_err(|error| failed(error.to_string()))
     }
 
+    /// Names the log that a start has set aside, if the present one has not been filled in its place yet.
+    fn note_about_quarantine(&self, key: LogKey) -> Result<Option<String>> {
+        if !self.data.is_recovering(key) {
+            return Ok(None);
+        }
+        Ok(self.data.last_quarantined(key)?.map(|copy| {
+            format!(
+                "the earlier log in {} may have more; to continue from that one, replace {} by it, and begin the recovery \
+                 again",
+                copy.display(),
+                self.data.log_path(key).display()
+            )
+        }))
+    }
+
     /// Returns a term that no replica of a log has seen, not even a lost one: terms count up from one, or from the minute of
     /// an earlier recovery.
     fn new_term(&self, key: LogKey, known: u64) -> Result<Term> {

@@ -74,6 +74,11 @@ impl Assignment {
         self.is_moving() && self.added_in.get(&node).is_some_and(|added| self.generation.wrapping_sub(*added) <= 1)
     }
 
+    /// Returns whether the node has the only replica, apart from those that the move in progress may not have filled.
+    pub fn is_only_source(&self, node: NodeId) -> bool {
+        self.replicas.iter().copied().filter(|node| !self.is_joining(*node)).eq([node])
+    }
+
     fn check(&self) -> Result<(), &'static str> {
         if self.replicas.is_empty() { Err("a partition has no replicas") } else { Ok(()) }
     }

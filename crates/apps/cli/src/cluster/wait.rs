@@ -135,8 +135,8 @@ pub(super) async fn replica_move(admin: &Admin, topic: &TopicName, partition: Pa
         return Ok(Some(NOT_THERE_YET.to_owned()));
     };
     let is_there = to.iter().all(|node| found.replicas.contains(node)) && found.replicas.len() == to.len();
-    if found.target.is_empty() && is_there {
-        return Ok(None);
+    if found.target.is_empty() {
+        return Ok((!is_there).then(|| format!("it is on nodes {}, and is not moving", list(&found.replicas))));
     }
     let lag = found.replica_status.iter().filter(|status| to.contains(&status.node));
     let lag = lag.filter_map(|status| status.lag_records).max();

@@ -300,7 +300,7 @@ impl<'a> Checks<'a> {
         self.recovering(key, name);
         let (replicas, all) = (&assignment.replicas, assignment.replicas.len());
         let Some((node, leader)) = self.leader(key) else {
-            self.without_leader(name, assignment);
+            self.without_leader(key, name, assignment);
             return None;
         };
         let in_sync = |node: &NodeId| {
@@ -318,11 +318,12 @@ impl<'a> Checks<'a> {
         Some(leader)
     }
 
-    fn without_leader(&mut self, name: &str, assignment: &Assignment) {
+    fn without_leader(&mut self, key: LogKey, name: &str, assignment: &Assignment) {
         let replicas = &assignment.replicas;
         let silent = replicas.iter().filter(|node| !self.answers(**node)).count();
         let disk = |node: &NodeId| self.reports.get(node).and_then(|report| report.disk);
         let full: Vec<&NodeId> = replicas.iter().filter(|node| disk(node).is_some_and(|disk| disk.is_full)).collect();
+        let rebuilt = self.replicas(key).iter().filter(|(_, replica)| replica.is_recovering).count();
         let (cause, advice) = if silent > replicas.len() / 2 {
             (
                 format!(": {silent} of its nodes [{assignment}] do not answer"),
@@ -333,6 +334,11 @@ impl<'a> Checks<'a> {
             (
                 format!(": the disk is full on its nodes [{}]", node_list(full)),
                 "add disk space, or delete topics; the partition opens once there is space",
+            )
+        } else if 2 * rebuilt >= replicas.len() {
+            (
+                format!(": {rebuilt} of its replicas are being rebuilt, and do not vote"),
+                "after a power loss, start all its nodes and wait a minute; after damage, see `highwater recover cluster`",
             )
         } else {
             (String::new(), "wait a few seconds; if it still has none, check the logs of its nodes")

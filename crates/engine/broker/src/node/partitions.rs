@@ -260,13 +260,18 @@ impl Partitions {
             to_open.retain(|id, partition| logs.contains(&log_key(*id)) && is_prepared(partition));
         }
         // If the partition has other replicas, they have the lost data.
-        let is_lost = |partition: &&DesiredPartition| {
-            partition.is_alone() && !logs.contains(&partition.key()) && self.has_voted(partition.key())
+        let is_lost = |_: &TopicPartition, partition: &mut DesiredPartition| {
+            let key = partition.key();
+            partition.assignment.is_only_source(self.spec.node) && !logs.contains(&key) && self.has_voted(key)
         };
-        if let Some(lost) = to_open.values().find(is_lost) {
-            return Some(StartError::LogMissing { of: lost.name(), folder: self.spec.data.log_path(lost.key()) });
+        let lost = to_open.extract_if(.., is_lost).last();
+        let missing = lost
+            .map(|(_, lost)| StartError::LogMissing { of: lost.name(), folder: self.spec.data.log_path(lost.key()) });
+        // That ends the start of a single node. A node of a cluster continues, and needs its other partitions.
+        if missing.is_some() && *self.is_starting_alone.borrow() {
+            return missing;
         }
-        self.open_all(to_open).await
+        missing.or(self.open_all(to_open).await)
     }
 
     fn last_records(&self, image: &MetadataImage, id: TopicPartition) -> Option<LastRecords> {

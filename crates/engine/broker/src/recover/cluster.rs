@@ -33,6 +33,9 @@ impl StoppedNode {
         }
         for (id, topic, _) in plan.image.partitions() {
             let (group, choice) = (Group { key: log_key(id), topic: Some(topic) }, plan.choose(id));
+            if let Some(note) = self.note_about_quarantine(group.key)?.filter(|_| !choice.has_majority) {
+                outcomes.push(Outcome { is_changed: false, ..changed(group, "this replica was being rebuilt", &note) });
+            }
             if choice.source == node && !choice.has_majority && !self.is_done(plan, group.key)? {
                 outcomes.push(self.continue_partition(group, &choice, mode)?);
             }

@@ -19,7 +19,7 @@ impl StoppedNode {
         let node = self.identity.node;
         let held = self.image.partitions().filter(|(_, _, assignment)| assignment.holds(node));
         let partitions = held.map(|(id, topic, assignment)| {
-            (Group { key: log_key(id), topic: Some(topic) }, assignment.replicas == [node])
+            (Group { key: log_key(id), topic: Some(topic) }, assignment.is_only_source(node))
         });
         let mut outcomes = Vec::new();
         for (group, is_alone) in [(Group::METADATA, self.image.nodes().len() == 1)].into_iter().chain(partitions) {
@@ -31,10 +31,12 @@ impl StoppedNode {
             }
             let is_only_voter = scan.is_only_voter(node)?;
             let is_alone = is_alone && is_only_voter.map_or_else(|| self.is_alone_without_members(group), Ok)?;
-            let outcome = match is_alone {
+            let earlier = self.note_about_quarantine(group.key)?.filter(|_| is_alone);
+            let mut outcome = match is_alone {
                 true => self.rebuild(group, &scan, 0, mode)?.0,
                 false => Outcome { name: group.name(), notes: vec![HAS_REPLICAS.to_owned()], ..Outcome::default() },
             };
+            outcome.notes.extend(earlier);
             outcomes.push(Outcome { cause, ..outcome });
         }
         Ok(outcomes)

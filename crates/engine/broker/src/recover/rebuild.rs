@@ -54,7 +54,6 @@ impl StoppedNode {
         let term =
             self.new_term(group.key, known_term.max(manifest.term).max(scan.last.unwrap_or_default().term.get()))?;
         let mut rebuild = Rebuild::new(self, group, scan, &manifest)?;
-        rebuild.outcome.notes.extend(self.note_about_quarantine(group, scan)?);
         if mode == Mode::Change {
             rebuild.log = Some(self.begin_copy(group, scan.bytes)?);
             offline::begin_term(&self.data, group.key, term, self.identity.node)?;
@@ -69,18 +68,6 @@ impl StoppedNode {
             self.data.replace_log(group.key)?;
         }
         Ok((rebuild.outcome, state))
-    }
-
-    /// Names the log that a start has set aside, if the present one was still being filled in its place.
-    fn note_about_quarantine(&self, group: Group<'_>, scan: &Scan) -> Result<Option<String>> {
-        let is_incomplete = scan.last.is_none() || self.data.is_recovering(group.key);
-        Ok(self.data.last_quarantined(group.key)?.filter(|_| is_incomplete).map(|copy| {
-            format!(
-                "the earlier log in {} may have more; to continue from that one, replace {} by it before you use --yes",
-                copy.display(),
-                self.data.log_path(group.key).display()
-            )
-        }))
     }
 
     fn begin_copy(&self, group: Group<'_>, needed: u64) -> Result<Log> {

@@ -148,8 +148,10 @@ fn a_damaged_entry_costs_only_its_own_records() {
 fn an_earlier_copy_in_quarantine_is_named() {
     let node = open(&disk_with(&[1], twenty()));
     let folder = node.data.quarantine_log(KEY, "a flipped bit").unwrap().unwrap();
-    let notes = recover(&node).notes;
-    assert!(notes.iter().any(|note| note.contains(folder.to_str().unwrap())), "{notes:?}");
+    let of_cluster = node.recover_cluster(&Plan::new(vec![node.survey().unwrap()]).unwrap(), Mode::DryRun).unwrap();
+    for told in [format!("{of_cluster:?}"), format!("{:?}", recover(&node))] {
+        assert!(told.contains(folder.to_str().unwrap()), "{told}");
+    }
 }
 
 #[test]

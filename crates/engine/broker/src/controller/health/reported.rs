@@ -37,8 +37,8 @@ impl NodeProblem {
     pub(crate) const SEGMENT_DAMAGED: Self = Self {
         kind: "segment-damaged",
         severity: Severity::Critical,
-        advice: "check the disk, and start the nodes that are down; the node retries the repair, for which the \
-                 replicas wait that it has to fill (docs/operate/recovery.md, \"The background check\")",
+        advice: "check the disk, and start the nodes that are down; the node retries the repair, and replicas that \
+                 lack the entry wait for it (docs/operate/recovery.md, \"The background check\")",
     };
     pub(crate) const ONLY_COPY_DAMAGED: Self = Self {
         kind: "only-copy-damaged",

@@ -202,6 +202,15 @@ fn a_decommission_that_cannot_go_on_is_told_from_one_that_does() {
 }
 
 #[test]
+fn a_partition_whose_replicas_are_all_being_rebuilt_needs_a_recovery() {
+    let mut reports = reports();
+    for replica in reports.values_mut().map(|report| &mut report.replicas.as_mut().unwrap()[1]) {
+        (replica.is_leader, replica.is_recovering) = (false, true);
+    }
+    assert!(problems(&image(), &reports, &MoveAges::new(), None)[0].advice.contains("highwater recover cluster"));
+}
+
+#[test]
 fn no_third_voter_is_expected_while_one_of_three_nodes_leaves() {
     let (mut image, mut reports) = (image(), reports());
     reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[0].voters.pop();

@@ -117,7 +117,7 @@ impl Partitions {
             Some(log) => log,
             None => {
                 let _permit = self.log_openings.acquire().await;
-                let only_source = Some(self.spec.node).filter(|node| desired.assignment.replicas == [*node]);
+                let only_source = Some(self.spec.node).filter(|node| desired.assignment.is_only_source(*node));
                 open_log(&self.spec.data, desired.key(), options.clone(), name.clone(), !is_alone, only_source).await?
             }
         };
