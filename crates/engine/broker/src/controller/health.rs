@@ -360,7 +360,7 @@ impl<'a> Checks<'a> {
             Some((reason, age)) => {
                 let text = format!("{name} has been moving for {age} s ({assignment}) and makes no progress: {reason}");
                 let advice = "check the logs of its leader and of the new nodes; `highwater cluster move --cancel` \
-                              cancels it";
+                              cancels a move that adds replicas";
                 self.note(Warning, "move-stuck", text, advice);
             }
             None => self.note(Notice, "moving", format!("{name} is moving: {assignment}"), "wait until it is done"),
@@ -385,6 +385,10 @@ fn stall_reason(assignment: &Assignment, leader: &ReplicaDescription) -> Option<
             Some(peer) if lags(peer) => return None,
             Some(_) => {}
         }
+    }
+    let stays = |peer: &&PeerDescription| assignment.target_replicas().contains(&NodeId::new(peer.node));
+    if let Some(peer) = leader.peers.iter().filter(stays).find(|peer| lags(peer)) {
+        return Some(format!("node {} is to keep its replica, and is not in sync", peer.node));
     }
     Some("the new replicas have caught up, but the membership has not changed yet".to_owned())
 }

@@ -27,6 +27,7 @@ impl StoppedNode {
     /// When the plan lacks the current survey of this node, or the disk or the bucket fails.
     pub fn recover_cluster(&self, plan: &Plan, mode: Mode) -> Result<Vec<Outcome>> {
         self.check_survey(plan)?;
+        self.check_surveyed_logs(plan)?;
         let (node, mut outcomes) = (self.identity.node, Vec::new());
         if !plan.is_needed() {
             return Ok(outcomes);
@@ -41,9 +42,10 @@ impl StoppedNode {
             }
         }
         for key in self.data.logs()?.into_iter().filter(|key| *key != METADATA_LOG) {
-            let id = partition_of(key);
-            if plan.image.assignment(id).is_none() || !plan.choose(id).replicas.contains(&node) {
-                outcomes.push(self.set_aside(Group::of(key, &plan.image), mode)?);
+            if !plan.keeps(node, partition_of(key)) {
+                let mut outcome = self.set_aside(Group::of(key, &plan.image), mode)?;
+                outcome.notes.extend(self.note_about_newer_entries(plan, key));
+                outcomes.push(outcome);
             }
         }
         outcomes.insert(0, self.continue_metadata(plan, mode)?);
@@ -60,6 +62,41 @@ impl StoppedNode {
             None => format!("no file is from node {node}, whose directory this is; give the same files on every node"),
         };
         Err(RecoverError::Surveys(text))
+    }
+
+    /// Refuses a survey from before a log was put back or taken away. An earlier run with the same surveys has only set
+    /// logs aside, or ended them in a new term.
+    fn check_surveyed_logs(&self, plan: &Plan) -> Result<()> {
+        let node = self.identity.node;
+        for (id, surveyed) in plan.surveys.get(&node).into_iter().flat_map(|survey| &survey.logs) {
+            let key = log_key(*id);
+            let is_same = match self.survey_log(key)?.last {
+                last if last == surveyed.last => true,
+                Some((term, _)) => term > surveyed.term,
+                None => !plan.keeps(node, *id),
+            };
+            if !is_same {
+                let folder = self.data.log_path(key);
+                return Err(RecoverError::Surveys(format!(
+                    "{} has changed since the file of node {node} was saved; save new files, and use them on every node",
+                    folder.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells how to continue from a damaged log that has later entries than the undamaged one that was chosen.
+    fn note_about_newer_entries(&self, plan: &Plan, key: LogKey) -> Option<String> {
+        let (id, choice) = (partition_of(key), plan.choose(partition_of(key)));
+        let is_newer = plan.log(self.identity.node, id)?.last > plan.log(choice.source, id)?.last;
+        (is_newer && !choice.has_majority).then(|| {
+            format!(
+                "it is damaged, but has later entries than the log of node {}; to continue from it, move logs/{key} out of \
+                 the data directories of the other nodes, and save new files",
+                choice.source
+            )
+        })
     }
 
     /// Returns whether an earlier run with the same surveys has continued a log.

@@ -36,7 +36,9 @@ impl StoppedNode {
             opened => opened?.0,
         };
         let checked = offline::check_checkpoint(&log);
-        let is_covered = checked.and_then(|seen| Ok(depth == Depth::Start || read_all(&log, seen)?));
+        // A log that was put back from quarantine has this mark, and its damage may be anywhere.
+        let is_trusted = depth == Depth::Start && !self.data.is_recovering(key);
+        let is_covered = checked.and_then(|seen| Ok(is_trusted || read_all(&log, seen)?));
         log.close()?;
         Ok(match is_covered {
             Err(CheckpointError::Read(highwater_storage::ReadError::Corrupt(damage))) => damaged(&damage),

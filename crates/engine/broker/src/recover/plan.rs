@@ -88,6 +88,11 @@ impl Plan {
         self.surveys.get(&node)?.logs.get(&id)
     }
 
+    /// Returns whether a node goes on with its log of a partition.
+    pub(super) fn keeps(&self, node: NodeId, id: TopicPartition) -> bool {
+        self.image.assignment(id).is_some() && self.choose(id).replicas.contains(&node)
+    }
+
     pub(super) fn choose(&self, id: TopicPartition) -> Choice {
         let mut nodes = self.survivors();
         let logs = || nodes.iter().filter_map(|node| Some((*node, self.log(*node, id)?)));

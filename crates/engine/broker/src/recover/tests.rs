@@ -155,6 +155,24 @@ fn an_earlier_copy_in_quarantine_is_named() {
 }
 
 #[test]
+fn a_log_that_is_put_back_from_quarantine_needs_a_new_survey_and_is_read_whole() {
+    let disk = disk_with(&[1, 2], twenty());
+    damage_entry(&disk, KEY, 3);
+    let node = open(&disk);
+    let (plan, folder) = (|| Plan::new(vec![node.survey().unwrap()]).unwrap(), node.data.log_path(KEY));
+    let copy = node.data.quarantine_log(KEY, "a flipped bit").unwrap().unwrap();
+    node.data.open_log(KEY, LogOptions::default()).unwrap().0.close().unwrap();
+    let outdated = plan();
+    disk.remove_dir_all(&folder).unwrap();
+    disk.rename(&copy, &folder).unwrap();
+
+    let refusal = node.recover_cluster(&outdated, Mode::Change).unwrap_err().to_string();
+    assert!(refusal.contains("has changed since"), "{refusal}");
+    node.recover_cluster(&plan(), Mode::Change).unwrap();
+    assert_eq!(content(&node).0.len(), 19);
+}
+
+#[test]
 fn a_segment_is_read_without_its_header() {
     let zero = |disk: &SimDisk, bytes| edit_file(disk, &segments(disk, KEY)[1], |file| file[..bytes].fill(0));
     assert_eq!(loss_of_twenty(|disk| zero(disk, 100)), (0, 20));
