@@ -150,12 +150,15 @@ async def test_handlers_run_side_by_side(node: Node, topic: str) -> None:
         assert sorted(begun) == sorted(map(str, range(8)))
 
 
-# Each line is one write, because handlers may run side by side.
+# Each line is one write, because handlers may run side by side. The handler waits in short steps: Python does not
+# handle a signal that arrives just before a blocking call until that call returns.
 SCRIPT = """
-import logging, os, sys, highwater
+import logging, os, select, sys, highwater
 logging.basicConfig(level="INFO", format="%(message)s")
 def handle(message):
     os.write(1, f"begun {message.text}\\n".encode())
+    while not select.select([0], [], [], 0.1)[0]:
+        pass
     os.read(0, 1)
     os.write(1, f"ended {message.text}\\n".encode())
 highwater.Client().worker(sys.argv[1], "q", concurrency=int(sys.argv[2])).run(handle)
@@ -188,6 +191,23 @@ def test_sigterm_lets_the_message_in_hand_end(
     assert sorted(out.splitlines()) == [*sorted(line.strip().replace("begun", "ended") for line in begun), "stopped"]
     seen = work(client.worker(topic, "q"), lambda _: None, 3 - concurrency)
     assert sorted(seen) == [(str(number), 1) for number in range(concurrency, 3)]
+
+
+SIGNAL_TO_A_THREAD = """
+import signal, sys, threading, time, highwater
+def send():
+    while worker._worker._handlers:
+        time.sleep(0.01)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+worker = highwater.Client(sys.argv[1]).worker(sys.argv[2], "q")
+worker.run(lambda _: threading.Thread(target=send).start())
+"""
+
+
+def test_an_idle_worker_obeys_a_signal_that_does_not_wake_it(node: Node, client: highwater.Client, topic: str) -> None:
+    """One that goes to another thread stands for one that arrives just before the main thread blocks."""
+    client.publish(topic, "x")
+    subprocess.run([sys.executable, "-c", SIGNAL_TO_A_THREAD, node.address, topic], check=True, timeout=60)
 
 
 def test_a_second_ctrl_c_does_not_wait(node: Node, client: highwater.Client, topic: str) -> None:

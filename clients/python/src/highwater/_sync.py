@@ -11,6 +11,7 @@ import queue
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future
+from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from highwater._client import AsyncClient
@@ -21,6 +22,8 @@ from highwater._worker import AsyncWorker, Message, stopped_by_signals
 P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
+# Python does not handle a signal that arrives just before a blocking call until that call returns.
+_SIGNAL_CHECK_SECONDS = 0.5
 _lock = threading.Lock()
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 
@@ -46,9 +49,18 @@ def _end(loop: asyncio.AbstractEventLoop, thread: threading.Thread) -> None:
 def _wait(work: Coroutine[Any, Any, T]) -> T:
     future = asyncio.run_coroutine_threadsafe(work, _loop())
     try:
+        while not future.done():
+            with contextlib.suppress(FutureTimeoutError):
+                future.exception(_SIGNAL_CHECK_SECONDS)
         return future.result()
     finally:
         future.cancel()  # has an effect after Ctrl-C alone
+
+
+def _take(items: queue.SimpleQueue[T]) -> T:
+    while True:
+        with contextlib.suppress(queue.Empty):
+            return items.get(timeout=_SIGNAL_CHECK_SECONDS)
 
 
 def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
@@ -110,7 +122,7 @@ class Worker:
                 raise
 
         def handle() -> None:
-            while job := begun.get():
+            while job := _take(begun):
                 job()
             begun.put(None)  # for the next thread
 
