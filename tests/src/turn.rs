@@ -35,6 +35,9 @@ impl Drop for Turn {
 }
 
 /// Waits until this test may start processes. Its turn ends with its thread: each test has one.
+///
+/// Call this before taking a lock for which tests with a turn may wait. Otherwise they could hold every turn, and wait for
+/// a test that needs one.
 pub fn wait() {
     TURN.with(|_| ());
 }

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use super::run;
 use crate::binary::highwater_binary;
 use crate::compose::root;
+use crate::turn;
 
 /// A format in `deploy/release`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +77,7 @@ pub fn package(format: Format, build: &Path) -> Result<PathBuf, String> {
 /// Returns a folder with what all packages are made of.
 fn material(build: &Path) -> Result<&'static Path, String> {
     static FOLDER: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+    turn::wait();
     let folder = FOLDER.get_or_init(|| {
         let folder = build.join("packages");
         let _ = std::fs::remove_dir_all(&folder);

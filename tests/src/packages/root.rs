@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use super::run;
 use crate::node::Node;
+use crate::turn;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -72,6 +73,7 @@ impl Root {
 /// Downloads a system as a tar file of 140 MB, once for all tests.
 fn download(release: &str, packages: &str, build: &Path) -> Result<PathBuf, String> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    turn::wait();
     let _one_at_a_time = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let (file, part) = (build.join(format!("{release}.tar")), build.join("part.tar"));
     if !file.exists() {
