@@ -3,9 +3,11 @@
 #![allow(clippy::disallowed_methods, reason = "these tests damage files")]
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::{Cluster, damage};
+use highwater_tests::examples::Program;
 use highwater_tests::run::Outcome;
 use highwater_tests::wait::until;
 use serde_json::Value;
@@ -37,14 +39,18 @@ fn assert_records(cluster: &Cluster, source: &str, expected: &[(u64, &str)]) {
     assert_eq!(found, expected, "{source}");
 }
 
-/// Damages the entry of node 1 that has this text, and returns its segment.
-fn damage_text(cluster: &Cluster, text: &str) -> PathBuf {
+/// Returns the segment of a node that has this text, and its position there.
+fn find_text(cluster: &Cluster, id: u64, text: &str) -> Option<(PathBuf, usize)> {
     let find = |(file, _): (PathBuf, u64)| {
         let bytes = std::fs::read(&file).ok().filter(|_| file.extension().is_some_and(|it| it == "segment"))?;
         Some((file, bytes.windows(text.len()).position(|window| window == text.as_bytes())?))
     };
-    let (file, at) =
-        damage::files(&cluster.data(1).join("logs")).into_iter().find_map(find).expect("a log has the text");
+    damage::files(&cluster.data(id).join("logs")).into_iter().find_map(find)
+}
+
+/// Damages the entry of node 1 that has this text, and returns its segment.
+fn damage_text(cluster: &Cluster, text: &str) -> PathBuf {
+    let (file, at) = find_text(cluster, 1, text).expect("a log has the text");
     damage::flip_bit(&file, at as u64, 0);
     file
 }
@@ -105,6 +111,8 @@ async fn an_only_log_that_is_missing_during_a_move_is_not_replaced_and_holds_up_
     let (folder, away) = (segment.parent().expect("its folder"), cluster.data(1).with_extension("away"));
     std::fs::rename(folder, &away).expect("it can be moved");
     cluster.start_one(1).await;
+    let name = folder.file_name().expect("it has a name").to_string_lossy();
+    until("health names the log", async || run(&cluster, "cluster health -o json").text().contains(&*name)).await;
     run(&cluster, "cluster move orders --cancel").ok();
     run(&cluster, "topic create other -p 1 -r 1").ok();
     run(&cluster, "cluster move other --to 1 --wait=30s").ok();
@@ -122,9 +130,36 @@ async fn a_move_that_damage_holds_up_can_be_cancelled() {
     let (cluster, _) = with_a_waiting_move().await;
     assert!(run(&cluster, "cluster move orders --to 3").stderr.contains("cancel it first"));
 
+    let script = r#""$0" cluster move orders --to 2 --wait=2m --server "$1" 2>&1 | grep --line-buffered -o 'is moving\|was cancelled.*'"#;
+    let mut waiting =
+        Program::start(Command::new("sh").args(["-c", script]).arg(cluster.binary()).arg(cluster.addresses()));
+    waiting.wait_for(&["is moving"]);
+
     run(&cluster, "cluster move orders --cancel --wait").ok();
+    waiting.wait_for(&["was cancelled; it is on nodes 1"]);
     assert!(run(&cluster, "cluster move orders --cancel").stderr.contains("is not moving"));
     assert_eq!(run(&cluster, "consume orders --offset 2 --exit-at-end").ok().text(), "after\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_a_read_passes_in_the_active_segment_is_repaired_or_reported() {
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    cluster.start().await;
+    for (topic, replicas, nodes) in [("replicated", 3, "1,2,3"), ("single", 1, "1")] {
+        let value = format!("damaged in {topic}");
+        run(&cluster, &format!("topic create {topic} -p 1 -r {replicas}")).ok();
+        run(&cluster, &format!("cluster move {topic} --to {nodes} --wait")).ok();
+        run(&cluster, &format!("cluster transfer {topic} --to 1 --wait")).ok();
+        produce(&cluster, topic, &["before", &value, "after"]);
+        let has_it = |id| find_text(&cluster, id, &value).is_some();
+        until("every replica has it", async || (1..=replicas).all(has_it)).await;
+        damage_text(&cluster, &value);
+        assert_eq!(run(&cluster, &format!("consume {topic} --offset 2 --exit-at-end")).ok().text(), "after\n");
+    }
+    until("it is repaired", async || cluster.log(1).contains("the damaged segment is repaired")).await;
+    assert_records(&cluster, "replicated", &[(0, "before"), (1, "damaged in replicated"), (2, "after")]);
+    until("it is reported", async || run(&cluster, "cluster health -o json").text().contains("no other replica")).await;
+    assert!(cluster.is_alive(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -731,12 +731,15 @@ pub struct PeerDescription {
     /// The last entry that the replica is known to have; absent until it has answered.
     #[prost(uint64, optional, tag = "3")]
     pub matched_index: ::core::option::Option<u64>,
-    /// The number of entries that the replica is behind.
+    /// The number of entries that the replica is behind; absent until it has answered, and while it waits for a repair.
     #[prost(uint64, optional, tag = "4")]
     pub lag: ::core::option::Option<u64>,
     /// The time since its last answer, in milliseconds.
     #[prost(uint64, optional, tag = "5")]
     pub heard_ms: ::core::option::Option<u64>,
+    /// It lacks a part of a damaged segment of the leader.
+    #[prost(bool, tag = "6")]
+    pub waits_for_repair: bool,
 }
 /// A node that stops asks the others to record what their queues have delivered. An older node answers with an error, which is
 /// ignored.

@@ -109,16 +109,27 @@ fn others(replica: &Replica) -> Vec<NodeId> {
     replica.status().members.all().into_iter().filter(|node| *node != replica.node()).collect()
 }
 
+/// Returns whether another node may have an intact copy of the damaged segments.
+fn may_have_copy(replica: &Replica) -> bool {
+    let status = replica.status();
+    !replica.is_only_voter() || status.peers.iter().any(|learner| status.lag_of(learner).is_some())
+}
+
+/// Notes damage also if it is in the active segment, by sealing that. Returns `None` if it cannot be sealed yet.
+async fn seal_and_note(replica: &Replica, damage: &Corrupt) -> Option<RepairState> {
+    let log = replica.log().clone();
+    if log.note_damage(damage).is_none() {
+        let _shown_by_the_result = blocking(move || log.seal()).await;
+    }
+    replica.log().note_damage(damage)
+}
+
 /// Reports damage that a read has found, and returns how far its repair has come. Where the segment cannot be repaired in
 /// place, [`Replica::report_damage`] decides about the whole log.
 pub(crate) async fn report(replica: &Replica, damage: &Corrupt) -> RepairState {
-    let mut noted = replica.log().note_damage(damage);
-    if noted.is_none() && replica.is_only_voter() {
-        // The only replica goes on, and damage is reported and remembered only for a sealed segment.
-        let log = replica.log().clone();
-        let _sealed_by_the_next_read = blocking(move || log.seal()).await;
-        noted = replica.log().note_damage(damage);
-    }
+    // The only replica goes on, whatever is damaged.
+    let noted =
+        if replica.is_only_voter() { seal_and_note(replica, damage).await } else { replica.log().note_damage(damage) };
     match noted.filter(|_| replica.feature_level() >= FeatureLevel::TWELVE) {
         None | Some(RepairState::PurgedElsewhere) => {
             replica.report_damage(&damage.to_string()).await;
@@ -133,7 +144,7 @@ pub(crate) async fn await_repair(replica: &Replica, damage: &Corrupt) -> bool {
     let repaired = async {
         loop {
             match report(replica, damage).await {
-                RepairState::Due if !replica.is_only_voter() => tokio::time::sleep(READER_PAUSE).await,
+                RepairState::Due if may_have_copy(replica) => tokio::time::sleep(READER_PAUSE).await,
                 state => return state == RepairState::Gone,
             }
         }

@@ -6,13 +6,14 @@
 //!
 //! Invariant: a log is queued at most once, so the queue is bounded by the number of logs.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
 use crate::locks::lock;
+use crate::log::Corrupt;
 use crate::log::DueMarks;
 use crate::log_key::LogKey;
 
@@ -31,6 +32,7 @@ pub struct Background {
     slow: Arc<Shared>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     pub(crate) damaged_logs: Mutex<BTreeSet<LogKey>>,
+    pub(crate) unsealed_damage: Mutex<BTreeMap<LogKey, Corrupt>>,
     pub(crate) due_marks: DueMarks,
 }
 
@@ -64,6 +66,12 @@ impl Background {
     /// needs other replicas.
     pub fn take_damaged_logs(&self) -> BTreeSet<LogKey> {
         std::mem::take(&mut lock(&self.damaged_logs))
+    }
+
+    /// Returns the damage in active segments that reads have passed over since the last call. It can be noted only after
+    /// the segment is sealed, for which a read must not wait.
+    pub fn take_unsealed_damage(&self) -> BTreeMap<LogKey, Corrupt> {
+        std::mem::take(&mut lock(&self.unsealed_damage))
     }
 
     /// Runs all queued tasks on the calling thread. Returns whether the queue held any.

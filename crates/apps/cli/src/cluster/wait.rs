@@ -4,6 +4,7 @@
 //!
 //! Never: changes anything. The operation continues when nothing waits for it.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
@@ -23,7 +24,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_AGAIN_AFTER: u32 = 120;
 
 /// The rest of an operation; `None` if it is done.
-type Remaining = Result<Option<String>, RequestError>;
+type Remaining = Result<Option<String>, PollError>;
+
+/// The reason why a poll cannot tell what remains.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PollError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    /// The operation has ended without its result.
+    #[error("{0}")]
+    Cancelled(String),
+}
 
 /// Waiting for an operation to finish.
 #[derive(Clone, Copy, Debug, Args)]
@@ -71,8 +82,9 @@ impl WaitArgs {
             let still = match remaining().await {
                 Ok(None) => return Ok(()),
                 Ok(Some(still)) => still,
-                Err(error) if error.is_retryable() => error.to_string(),
-                Err(error) => return Err(error.into()),
+                Err(PollError::Request(error)) if error.is_retryable() => error.to_string(),
+                Err(PollError::Request(error)) => return Err(error.into()),
+                Err(PollError::Cancelled(text)) => return Err(CliError::Incomplete(text)),
             };
             unchanged = if still == reported { unchanged + 1 } else { 0 };
             if unchanged % REPORT_AGAIN_AFTER == 0 {
@@ -129,15 +141,28 @@ pub(super) async fn transfer(admin: &Admin, topic: &TopicName, partition: Partit
     })
 }
 
-/// Checks whether a partition is still moving, or not on exactly the nodes `to`.
-pub(super) async fn replica_move(admin: &Admin, topic: &TopicName, partition: PartitionId, to: &[NodeId]) -> Remaining {
+/// Checks whether a partition is still moving, or not on exactly the nodes `to`. A node may not know of the move
+/// yet, so its absence is an error only after it `has_begun`.
+pub(super) async fn replica_move(
+    admin: &Admin,
+    topic: &TopicName,
+    partition: PartitionId,
+    to: &[NodeId],
+    has_begun: &AtomicBool,
+) -> Remaining {
     let Some(found) = find_partition(admin, topic, partition).await? else {
         return Ok(Some(NOT_THERE_YET.to_owned()));
     };
     let is_there = to.iter().all(|node| found.replicas.contains(node)) && found.replicas.len() == to.len();
     if found.target.is_empty() {
-        return Ok((!is_there).then(|| format!("it is on nodes {}, and is not moving", list(&found.replicas))));
+        let nodes = list(&found.replicas);
+        if has_begun.load(Ordering::Relaxed) && !is_there {
+            let text = format!("the move of partition {partition} of {topic} was cancelled; it is on nodes {nodes}");
+            return Err(PollError::Cancelled(text));
+        }
+        return Ok((!is_there).then(|| format!("it is on nodes {nodes}, and is not moving")));
     }
+    has_begun.store(true, Ordering::Relaxed);
     let lag = found.replica_status.iter().filter(|status| to.contains(&status.node));
     let lag = lag.filter_map(|status| status.lag_records).max();
     Ok(Some(match lag {

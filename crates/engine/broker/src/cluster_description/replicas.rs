@@ -142,8 +142,7 @@ impl Replicas {
             health.is_in_sync = Some(false);
             return health;
         };
-        let end = |index: Option<LogIndex>| index.map_or(0, |index| index.next().get());
-        let lag = progress.matched.map(|_| end(report.last_index).saturating_sub(end(progress.matched)));
+        let lag = progress.lag_behind(report.last_index);
         let is_heard = progress.heard_ms.is_some_and(|ms| ms <= IN_SYNC_SILENCE_MS);
         health.lag_entries = lag;
         health.is_in_sync = Some(is_heard && lag.is_some_and(|lag| lag <= IN_SYNC_ENTRIES));
@@ -189,6 +188,7 @@ mod tests {
 
     fn of_leader(end: u64, peers: &[(u64, u64, u64)]) -> ReplicaReport {
         let peers = peers.iter().map(|(number, matched, heard_ms)| PeerProgress {
+            waits_for_repair: false,
             node: node(*number),
             is_voter: true,
             matched: Some(LogIndex::new(*matched)),

@@ -91,6 +91,7 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         node: NodeId::new(peer.node),
         is_voter: peer.is_voter,
         matched: peer.matched_index.map(LogIndex::new),
+        waits_for_repair: peer.waits_for_repair,
         heard_ms: peer.heard_ms,
     };
     let incoming = &described.incoming;

@@ -382,6 +382,9 @@ fn stall_reason(assignment: &Assignment, leader: &ReplicaDescription) -> Option<
         match leader.peers.iter().find(|peer| peer.node == node.get()) {
             None => return Some(format!("its leader has not started replicating to node {node}")),
             Some(peer) if is_silent(peer) => return Some(format!("node {node} does not answer its leader")),
+            Some(peer) if peer.waits_for_repair => {
+                return Some(format!("node {node} waits for the repair of a damaged segment of its leader"));
+            }
             Some(peer) if lags(peer) => return None,
             Some(_) => {}
         }

@@ -50,7 +50,8 @@ impl Node {
         let reports = super::disk_reports::run(self.router.clone(), self.peers.clone());
         failures.spawn_background(tasks, "disk reports", reports);
         let conditions = self.partitions.conditions(gate.clone(), self.freshness.disk_probe(), self.peers.clone());
-        failures.spawn_vital(tasks, "conditions", conditions.watch(tasks.requested()));
+        let conditions = conditions.watch(self.cluster_description.clone(), tasks.requested());
+        failures.spawn_vital(tasks, "conditions", conditions);
         let Metadata { replica, log, .. } = &*self.metadata;
         let options = JournalOptions::new(clock.unique_id().as_u64_pair().1);
         let journal = journal::run(Arc::clone(&self.data), images.clone(), options, maintenance_pause);

@@ -24,6 +24,8 @@ use tokio::time::Instant;
 
 use self::spell::{Spell, Turn};
 use crate::clock::Clock;
+use crate::cluster_description::ClusterDescription;
+use crate::controller::health::NodeProblem;
 use crate::disk_gate::DiskGate;
 use crate::pace::Pace;
 use crate::peer::Peers;
@@ -40,6 +42,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A node that was not heard for this long leads nothing any more.
 const LEADER_SILENCE: Duration = Duration::from_secs(5);
+
+/// The name under which [`Upkeep`] has the failure to open a partition.
+pub(super) const OPENING: &str = "opening partitions";
 
 /// The regular work that failed the last time, by the thing that it was for, with its error. Cheap to clone; clones
 /// share state.
@@ -129,8 +134,8 @@ impl Conditions {
         }
     }
 
-    /// Checks the conditions until `stop`.
-    pub(super) async fn watch(mut self, stop: impl Future<Output = ()>) {
+    /// Checks the conditions until `stop`, and tells health why a partition does not open.
+    pub(super) async fn watch(mut self, description: ClusterDescription, stop: impl Future<Output = ()>) {
         tokio::pin!(stop);
         if is_simulated() {
             // Nobody reads the log of a simulated node.
@@ -142,6 +147,10 @@ impl Conditions {
                 () = tokio::time::sleep(CHECK_INTERVAL) => {}
             }
             self.check(self.signs.clock.instant());
+            // Health names a full disk anyway.
+            let failure =
+                self.signs.upkeep.with(|failing| failing.get(OPENING).cloned()).filter(|_| !self.full.is_met());
+            description.set_problems(&NodeProblem::PARTITION_NOT_OPENED, Vec::from_iter(failure));
         }
     }
 

@@ -109,6 +109,7 @@ fn describe_peer(status: &ReplicaStatus, peer: &PeerProgress) -> PeerDescription
         matched_index: peer.matched.map(LogIndex::get),
         lag: status.lag_of(peer),
         heard_ms: peer.heard_ms,
+        waits_for_repair: peer.waits_for_repair,
     }
 }
 

@@ -30,7 +30,7 @@ use tokio::sync::{Semaphore, watch};
 
 use self::free_memory::FreeMemory;
 use super::bucket_waits::BucketWaits;
-use super::conditions::{Conditions, DiskProbe, Signs};
+use super::conditions::{Conditions, DiskProbe, OPENING, Signs};
 use super::desired_partitions::{DesiredPartition, desired_among, desired_partitions};
 use super::error::StartError;
 use super::idle_partitions::IdlePartitions;
@@ -200,7 +200,7 @@ impl Partitions {
             };
             let is_failed = failed.is_some();
             reached = image.revision().filter(|_| was_current && !is_failed);
-            self.spec.failures.upkeep.note("opening partitions", failed.map_or(Ok(()), Err));
+            self.spec.failures.upkeep.note(OPENING, failed.map_or(Ok(()), Err));
             let due = free_memory.note(self.running().len(), self.spec.clock.instant());
             tokio::select! {
                 () = &mut stop => return,

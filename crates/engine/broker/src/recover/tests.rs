@@ -173,6 +173,21 @@ fn a_log_that_is_put_back_from_quarantine_needs_a_new_survey_and_is_read_whole()
 }
 
 #[test]
+fn a_damaged_log_that_is_set_aside_is_named_if_it_has_later_entries() {
+    let node = open(&disk_with(&[1, 2, 3], twenty()));
+    let mut own = node.survey().unwrap();
+    let log = own.logs.get_mut(&partition_of(KEY)).unwrap();
+    let intact = log.clone();
+    log.is_damaged = true;
+    for (last, is_named) in [(Some((1, 9)), true), (intact.last, false)] {
+        let logs = [(partition_of(KEY), LogSurvey { last, ..intact.clone() })].into();
+        let plan = Plan::new(vec![own.clone(), Survey { node: NodeId::new(2), logs, ..own.clone() }]).unwrap();
+        let told = format!("{:?}", node.recover_cluster(&plan, Mode::DryRun).unwrap());
+        assert_eq!(told.contains("has later entries than the log of node 2"), is_named, "{told}");
+    }
+}
+
+#[test]
 fn a_segment_is_read_without_its_header() {
     let zero = |disk: &SimDisk, bytes| edit_file(disk, &segments(disk, KEY)[1], |file| file[..bytes].fill(0));
     assert_eq!(loss_of_twenty(|disk| zero(disk, 100)), (0, 20));

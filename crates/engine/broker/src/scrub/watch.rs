@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_storage::LogKey;
-use highwater_storage::log::{CheckPlace, DamagedSegment, RepairState, SegmentNumber};
+use highwater_storage::log::{CheckPlace, Corrupt, DamagedSegment, RepairState, SegmentNumber};
 use tokio::time::{Instant, sleep};
 
-use super::Scrub;
 use super::repair::Obstacle;
+use super::{Scrub, seal_and_note};
 use crate::controller::health::NodeProblem;
 use crate::raft::Replica;
 
@@ -29,9 +29,10 @@ struct Stuck {
 impl Scrub {
     pub(super) async fn watch(&self) {
         let mut stuck: BTreeMap<(LogKey, SegmentNumber), Stuck> = BTreeMap::new();
-        let mut keys = BTreeSet::new();
+        let (mut keys, mut unsealed) = (BTreeSet::new(), BTreeMap::new());
         loop {
             sleep(PAUSE).await;
+            self.seal_damaged(&mut unsealed).await;
             keys.append(&mut self.data.background().take_damaged_logs());
             if keys.is_empty() && self.progress.borrow().damaged.is_empty() {
                 continue;
@@ -46,6 +47,19 @@ impl Scrub {
                 }
             }
             self.publish(&stuck);
+        }
+    }
+
+    /// Seals the active segments in which reads have passed over damage, so that they can be repaired. Those for which the
+    /// disk is too full stay in `unsealed`.
+    async fn seal_damaged(&self, unsealed: &mut BTreeMap<LogKey, Corrupt>) {
+        unsealed.append(&mut self.data.background().take_unsealed_damage());
+        for (key, damage) in std::mem::take(unsealed) {
+            if let Some(replica) = self.logs.replica(key)
+                && seal_and_note(&replica, &damage).await.is_none()
+            {
+                unsealed.insert(key, damage);
+            }
         }
     }
 

@@ -31,9 +31,10 @@ pub struct PeerProgress {
     pub node: NodeId,
     /// Set if its acknowledgement counts for a majority.
     pub is_voter: bool,
-    /// The last entry that it is known to have on disk; `None` before it has answered, and while damage in the
-    /// leader's log holds it up: it is then not in sync, however few entries it lacks.
+    /// The last entry that it is known to have on disk; `None` before it has answered.
     pub matched: Option<LogIndex>,
+    /// Set if it lacks a part of a damaged segment of the leader. It is then not in sync, however few entries it lacks.
+    pub waits_for_repair: bool,
     /// The time since its last answer, in milliseconds; `None` before the first one.
     pub heard_ms: Option<u64>,
 }
@@ -84,11 +85,18 @@ impl Members {
     }
 }
 
+impl PeerProgress {
+    /// Returns how many entries it lacks of a log that ends at `last`; `None` if it never answered, or waits for a repair.
+    pub fn lag_behind(&self, last: Option<LogIndex>) -> Option<u64> {
+        let matched = self.matched.filter(|_| !self.waits_for_repair)?;
+        Some(last.unwrap_or_default().get().saturating_sub(matched.get()))
+    }
+}
+
 impl ReplicaStatus {
-    /// Returns how many entries a peer lacks compared with the leader; `None` for one that never answered.
+    /// Returns the [lag](PeerProgress::lag_behind) of a peer compared with the leader.
     pub fn lag_of(&self, peer: &PeerProgress) -> Option<u64> {
-        let end = |index: Option<LogIndex>| index.map_or(0, |index| index.next().get());
-        peer.matched.map(|_| end(self.last_index).saturating_sub(end(peer.matched)))
+        peer.lag_behind(self.last_index)
     }
 }
 
@@ -111,10 +119,9 @@ impl Replica {
     /// Returns the current status of this replica.
     pub fn status(&self) -> ReplicaStatus {
         let view = self.raft_group().view.get();
-        let of_peer = |peer| {
-            let known = progress(peer, &view, &self.raft_group().timer);
-            PeerProgress { matched: known.matched.filter(|matched| !self.has_damage_after(*matched)), ..known }
-        };
+        let slowest = view.peers.iter().filter_map(|peer| Some(peer.matched?.index)).min();
+        let damaged_through = slowest.and_then(|slowest| self.end_of_damage(slowest));
+        let of_peer = |peer| progress(peer, &view, &self.raft_group().timer, damaged_through);
         ReplicaStatus {
             group: self.group().to_owned(),
             leadership: self.current_leadership(),
@@ -128,9 +135,10 @@ impl Replica {
         }
     }
 
-    fn has_damage_after(&self, index: LogIndex) -> bool {
-        let log = self.log();
-        log.last_sealed() > Some(index) && log.damaged_segments().iter().any(|segment| segment.last_index > index)
+    /// Returns the last entry of the damaged segments. Saves the search if all sealed segments end by `matched`.
+    fn end_of_damage(&self, matched: LogIndex) -> Option<LogIndex> {
+        self.log().last_sealed().filter(|sealed| *sealed > matched)?;
+        self.log().damaged_segments().last().map(|segment| segment.last_index)
     }
 
     /// Returns whether a majority of the voters has answered this leader within the last election timeout. If this
@@ -147,9 +155,16 @@ impl Replica {
     }
 }
 
-fn progress(&PeerView { node, matched, heard_at, .. }: &PeerView, view: &View, timer: &ReplicaTimer) -> PeerProgress {
+fn progress(
+    &PeerView { node, matched, heard_at, .. }: &PeerView,
+    view: &View,
+    timer: &ReplicaTimer,
+    damaged_through: Option<LogIndex>,
+) -> PeerProgress {
     // The last answer to an append or to a coalesced heartbeat, whichever is newer.
     let heard_at = heard_at.max(timer.lock().agreed_at(node));
     let heard_ms = heard_at.and_then(|at| u64::try_from(timer.now().duration_since(at).as_millis()).ok());
-    PeerProgress { node, is_voter: view.is_voter(node), matched: matched.map(|id| id.index), heard_ms }
+    let matched = matched.map(|id| id.index);
+    let waits_for_repair = matched.is_some() && matched < damaged_through;
+    PeerProgress { node, is_voter: view.is_voter(node), matched, waits_for_repair, heard_ms }
 }

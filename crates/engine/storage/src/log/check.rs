@@ -145,6 +145,13 @@ impl Log {
 }
 
 impl Inner {
+    /// Notes damage that has failed no read, so that no reader reports it.
+    pub(super) fn note_passed_damage(&self, damage: Corrupt) {
+        if self.note_damage(&damage).is_none() {
+            lock(&self.background.unsealed_damage).insert(self.key, damage);
+        }
+    }
+
     pub(super) fn note_damage(&self, damage: &Corrupt) -> Option<RepairState> {
         let view = self.view();
         let Some(segment) = view.segments.iter().find(|segment| *segment.path == *damage.file) else {

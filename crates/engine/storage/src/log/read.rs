@@ -109,7 +109,7 @@ impl Inner {
         loop {
             match cursor.next() {
                 Err(ReadError::Corrupt(damage)) if cursor.pass_damage(&is_before).is_some() => {
-                    self.note_damage(&damage);
+                    self.note_passed_damage(damage);
                 }
                 next => return next,
             }

@@ -66,6 +66,11 @@ impl NodeProblem {
         severity: Severity::Warning,
         advice: "consume, purge or delete the queue, or make it durable; other queues still get their messages (docs/protocols/rabbitmq.md)",
     };
+    pub(crate) const PARTITION_NOT_OPENED: Self = Self {
+        kind: "partition-not-opened",
+        severity: Severity::Warning,
+        advice: "correct the cause; the node retries every few seconds",
+    };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
 
@@ -80,6 +85,7 @@ impl NodeProblem {
         Self::CLOCK_WRONG,
         Self::DISK_SHARE,
         Self::MEMORY_QUEUE_FULL,
+        Self::PARTITION_NOT_OPENED,
     ];
 }
 

@@ -35,8 +35,14 @@ pub(super) fn image() -> MetadataImage {
 
 /// Describes the replica on one node, in a Raft group that node 1 leads.
 fn replica(key: LogKey, on: u64) -> ReplicaDescription {
-    let peer =
-        |node| PeerDescription { node, is_voter: true, matched_index: Some(9), lag: Some(0), heard_ms: Some(100) };
+    let peer = |node| PeerDescription {
+        node,
+        is_voter: true,
+        matched_index: Some(9),
+        lag: Some(0),
+        heard_ms: Some(100),
+        waits_for_repair: false,
+    };
     ReplicaDescription {
         key: bytes::Bytes::copy_from_slice(&key.to_bytes()),
         leader: 1,
@@ -187,6 +193,12 @@ fn a_move_that_takes_long_is_stuck_unless_something_is_copied() {
     assert_eq!(with_new(Some(1_000_000), Some(100)).0, "moving", "it is being filled");
     assert!(with_new(Some(1_000_000), Some(60_000)).1.contains("node 4 does not answer its leader"));
     assert!(with_new(Some(0), Some(100)).1.contains("the membership has not changed"));
+    for (number, reason) in [(2, "node 2 is to keep its replica"), (4, "node 4 waits for the repair")] {
+        let peers = &mut reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[1].peers;
+        let peer = peers.iter_mut().find(|peer| peer.node == number).unwrap();
+        (peer.lag, peer.waits_for_repair) = (None, true);
+        assert!(told(&reports, 60).1.contains(reason), "{reason}");
+    }
 }
 
 #[test]

@@ -250,23 +250,22 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        let only = |answer| Box::pin(futures_util::stream::iter([Ok(answer)])) as Responses<'s>;
         Box::pin(async move {
             // openraft backs off inside this stream, so it has to be polled before anything may fail.
             let Some(mut first) = input.next().await else {
                 return Ok(Box::pin(futures_util::stream::empty()) as Responses<'s>);
             };
             if self.lane == Lane::Urgent {
-                let appended = self.heartbeat(first, option.soft_ttl()).await?;
-                return Ok(Box::pin(futures_util::stream::iter([Ok(appended)])) as Responses<'s>);
+                return self.heartbeat(first, option.soft_ttl()).await.map(only);
             }
             if let Some(matching) = self.search.shorten(&mut first) {
-                return Ok(Box::pin(futures_util::stream::iter([Ok(Ok(Some(matching)))])) as Responses<'s>);
+                return Ok(only(Ok(Some(matching))));
             }
             let peers = self.peers().map_err(unreachable)?.clone();
             peers.wait_until_up(self.target, LINK_TIMEOUT).await;
             if let Some(entry) = placeholder_in(&first.entries) {
-                let appended = self.ask_for_damaged(first, entry).await?;
-                return Ok(Box::pin(futures_util::stream::iter([Ok(appended)])) as Responses<'s>);
+                return self.ask_for_damaged(first, entry).await.map(only);
             }
             // openraft begins its next stream with the request that ends this one.
             let input = input.take_while(|request| std::future::ready(placeholder_in(&request.entries).is_none()));
