@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import threading
 
 import pytest
@@ -28,6 +29,22 @@ def test_a_group_continues_where_it_stopped(client: highwater.Client, topic: str
     assert take(client, topic, 4, "first") == ["0", "1", "2", "3"]
     assert take(client, topic, 3, "first") == ["4", "5", "6"]
     assert take(client, topic, 2, "second") == ["0", "1"]
+
+
+def test_ctrl_c_reaches_a_member_that_waits(node: Node, client: highwater.Client, topic: str) -> None:
+    """It has left its group by then, and what it had finished does not come again."""
+
+    def interrupt_when_waiting() -> None:
+        until("the record is committed", lambda: "'current': 1" in str(node.run("group", "describe", "interrupted")))
+        signal.raise_signal(signal.SIGINT)
+
+    client.publish(topic, "done", "same")
+    with pytest.raises(KeyboardInterrupt):
+        for _ in client.subscribe(topic, group="interrupted"):
+            threading.Thread(target=interrupt_when_waiting).start()
+    for text in ("next", "last"):
+        client.publish(topic, text, "same")
+    assert take(client, topic, 1, "interrupted") == ["next"]
 
 
 async def test_members_share_a_topic(node: Node, topic: str) -> None:

@@ -9,7 +9,7 @@ import functools
 import os
 import queue
 import threading
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -64,12 +64,19 @@ def _take(items: queue.SimpleQueue[T]) -> T:
 
 
 def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+    # A step that Ctrl-C has cancelled still cleans up, and the generator cannot be closed before that has ended.
+    running = asyncio.Lock()
+
+    async def in_turn(step: Callable[[], Awaitable[R]]) -> R:
+        async with running:
+            return await step()
+
     try:
         while True:
-            yield _wait(anext(items))
+            yield _wait(in_turn(items.__anext__))
     finally:
         with contextlib.suppress(CancelledError):  # if the client was closed first
-            _wait(items.aclose())
+            _wait(in_turn(items.aclose))
 
 
 def _plain(

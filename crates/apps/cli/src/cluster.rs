@@ -10,8 +10,6 @@ mod join;
 mod report;
 mod wait;
 
-use std::sync::atomic::AtomicBool;
-
 use clap::Subcommand;
 use highwater_client::{Admin, NodeId, NodeState, PartitionId};
 use highwater_types::TopicName;
@@ -193,8 +191,7 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             admin.move_replicas(topic.as_str(), partition, &to).await.about(&topic)?;
             let begun = format!("partition {partition} of {topic} is moving to nodes {}", list(&to));
             let done = format!("partition {partition} of {topic} is now on nodes {}", list(&to));
-            let has_begun = AtomicBool::new(false);
-            wait.report(|| wait::replica_move(admin, &topic, partition, &to, &has_begun), begun, done).await
+            wait.report(|| wait::replica_move(admin, &topic, partition, &to), begun, done).await
         }
         ClusterVerb::Remove { node, output, .. } => {
             admin.remove_node(NodeId::new(node)).await?;
