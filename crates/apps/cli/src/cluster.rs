@@ -10,6 +10,8 @@ mod join;
 mod report;
 mod wait;
 
+use std::sync::atomic::AtomicU32;
+
 use clap::Subcommand;
 use highwater_client::{Admin, NodeId, NodeState, PartitionId};
 use highwater_types::TopicName;
@@ -191,7 +193,8 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             admin.move_replicas(topic.as_str(), partition, &to).await.about(&topic)?;
             let begun = format!("partition {partition} of {topic} is moving to nodes {}", list(&to));
             let done = format!("partition {partition} of {topic} is now on nodes {}", list(&to));
-            wait.report(|| wait::replica_move(admin, &topic, partition, &to), begun, done).await
+            let misses = AtomicU32::new(0);
+            wait.report(|| wait::replica_move(admin, &topic, partition, &to, &misses), begun, done).await
         }
         ClusterVerb::Remove { node, output, .. } => {
             admin.remove_node(NodeId::new(node)).await?;

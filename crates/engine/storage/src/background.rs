@@ -13,8 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
 use crate::locks::lock;
-use crate::log::Corrupt;
-use crate::log::DueMarks;
+use crate::log::{Corrupt, DueMarks};
 use crate::log_key::LogKey;
 
 /// Work that is due soon but must not delay the caller.

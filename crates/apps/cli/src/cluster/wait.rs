@@ -4,7 +4,7 @@
 //!
 //! Never: changes anything. The operation continues when nothing waits for it.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use clap::Args;
@@ -22,6 +22,8 @@ use crate::text::{count, list};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// An unchanged state is reported again after this many polls.
 const REPORT_AGAIN_AFTER: u32 = 120;
+/// A move counts as cancelled after this many polls without it. At first, the node that answers may not know of it yet.
+const CANCELLED_AFTER: u32 = 20;
 
 /// The rest of an operation; `None` if it is done.
 type Remaining = Result<Option<String>, PollError>;
@@ -141,14 +143,14 @@ pub(super) async fn transfer(admin: &Admin, topic: &TopicName, partition: Partit
     })
 }
 
-/// Checks whether a partition is still moving, or not on exactly the nodes `to`. A node may not know of the move
-/// yet, so its absence is an error only after it `has_begun`.
+/// Checks whether a partition is still moving, or not on exactly the nodes `to`. `misses` counts the polls in a
+/// row that have found no move.
 pub(super) async fn replica_move(
     admin: &Admin,
     topic: &TopicName,
     partition: PartitionId,
     to: &[NodeId],
-    has_begun: &AtomicBool,
+    misses: &AtomicU32,
 ) -> Remaining {
     let Some(found) = find_partition(admin, topic, partition).await? else {
         return Ok(Some(NOT_THERE_YET.to_owned()));
@@ -156,13 +158,13 @@ pub(super) async fn replica_move(
     let is_there = to.iter().all(|node| found.replicas.contains(node)) && found.replicas.len() == to.len();
     if found.target.is_empty() {
         let nodes = list(&found.replicas);
-        if has_begun.load(Ordering::Relaxed) && !is_there {
+        if !is_there && misses.fetch_add(1, Ordering::Relaxed) >= CANCELLED_AFTER {
             let text = format!("the move of partition {partition} of {topic} was cancelled; it is on nodes {nodes}");
             return Err(PollError::Cancelled(text));
         }
         return Ok((!is_there).then(|| format!("it is on nodes {nodes}, and is not moving")));
     }
-    has_begun.store(true, Ordering::Relaxed);
+    misses.store(0, Ordering::Relaxed);
     let lag = found.replica_status.iter().filter(|status| to.contains(&status.node));
     let lag = lag.filter_map(|status| status.lag_records).max();
     Ok(Some(match lag {

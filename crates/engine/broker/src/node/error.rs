@@ -52,15 +52,18 @@ pub enum StartError {
         cause: Box<crate::restore::RestoreError>,
     },
     #[error(
-        "the log of {of} is missing: {} is gone, although this node has voted with it; \
-         {REPLACE_THE_NODE}",
-        folder.display()
+        "the log of {of} is missing: {} is gone, although this node has voted with it{}; if it was moved, put it back, \
+         but {REPLACE_THE_NODE}",
+        folder.display(),
+        if *count > 1 { format!(" ({count} logs are missing in all)") } else { String::new() }
     )]
     LogMissing {
         /// The owner of the log.
         of: GroupName,
         /// The folder in which it should be.
         folder: PathBuf,
+        /// The number of missing logs, including this one.
+        count: usize,
     },
     #[error("the Raft group of {of} cannot be started: {cause}")]
     Group {

@@ -79,7 +79,11 @@ impl Metadata {
     pub(super) async fn open(spec: MetadataSpec<'_>) -> Result<Self, StartError> {
         let MetadataSpec { data, node, has_peers, logs, policy, clock, peers, network } = spec;
         if !has_peers && !logs.contains(&METADATA_LOG) && data.votes().get(METADATA_LOG).is_some() {
-            return Err(StartError::LogMissing { of: GroupName::Metadata, folder: data.log_path(METADATA_LOG) });
+            return Err(StartError::LogMissing {
+                of: GroupName::Metadata,
+                folder: data.log_path(METADATA_LOG),
+                count: 1,
+            });
         }
         let (state, image) = MetadataState::new(peers.cluster_level().clone());
         let every_image = state.every_image();

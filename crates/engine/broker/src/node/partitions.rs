@@ -264,9 +264,12 @@ impl Partitions {
             let key = partition.key();
             partition.assignment.is_only_source(self.spec.node) && !logs.contains(&key) && self.has_voted(key)
         };
-        let lost = to_open.extract_if(.., is_lost).last();
-        let missing = lost
-            .map(|(_, lost)| StartError::LogMissing { of: lost.name(), folder: self.spec.data.log_path(lost.key()) });
+        let lost = (1..).zip(to_open.extract_if(.., is_lost)).last();
+        let missing = lost.map(|(count, (_, lost))| StartError::LogMissing {
+            count,
+            of: lost.name(),
+            folder: self.spec.data.log_path(lost.key()),
+        });
         // That ends the start of a single node. A node of a cluster continues, and needs its other partitions.
         if missing.is_some() && *self.is_starting_alone.borrow() {
             return missing;

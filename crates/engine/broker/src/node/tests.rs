@@ -235,6 +235,14 @@ fn a_missing_log_is_a_loss_and_not_a_new_log() {
 }
 
 #[test]
+fn all_missing_logs_are_counted() {
+    let dir = TempDir::new().unwrap();
+    live(&dir, async |node| drop(create(node, topic("orders", 2)).await));
+    (0..2).for_each(|_| fs::remove_dir_all(partition_folder(&dir)).unwrap());
+    assert!(start_error(&dir).to_string().contains("2 logs are missing"));
+}
+
+#[test]
 fn missing_metadata_is_a_loss_and_not_a_new_cluster() {
     let dir = TempDir::new().unwrap();
     live(&dir, async |node| drop(create(node, topic("orders", 1)).await));
@@ -242,7 +250,7 @@ fn missing_metadata_is_a_loss_and_not_a_new_cluster() {
     fs::remove_dir_all(&folder).unwrap();
     let refused = start_error(&dir);
     assert!(
-        matches!(&refused, StartError::LogMissing { of: GroupName::Metadata, folder: named } if *named == folder),
+        matches!(&refused, StartError::LogMissing { of: GroupName::Metadata, folder: named, .. } if *named == folder),
         "{refused}"
     );
     assert!(partition_folder(&dir).exists(), "what is left was not touched");
