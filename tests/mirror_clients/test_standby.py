@@ -116,6 +116,24 @@ def test_a_standby_counts_messages_and_names_itself_to_a_worker_with_a_lease(sta
         queue.hide({"ReceiptHandle": "of the source"}, 1)
 
 
+@pytest.mark.parametrize("change", ["creation", "settings"])
+def test_a_standby_counts_while_the_definition_and_the_state_of_a_queue_differ(start, change):
+    source, mirror = start(1), Mirror(start(1), "apart")
+    queue, copy = Sqs(source, "apart"), Sqs(mirror.nodes, "apart").queue
+    queue.declare()
+    queue.send("finished")
+    queue.finish(until("the job", queue.take)[1])
+    queue.send("job")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("the definition is copied", lambda: copy.sqs.list_queues().get("QueueUrls"))
+    if change == "settings":
+        until("the state is copied", lambda: [it["due"] for it in mirror.nodes.rows("queue list")[0]] == [1])
+        for timeout in ("7", "8"):
+            queue.queue.set_queue_attributes(Attributes={"VisibilityTimeout": timeout})
+            until("the change is copied", lambda timeout=timeout: copy.attributes()["VisibilityTimeout"] == timeout)
+    until("only the open job counts", lambda: copy.counts() == (1, 0, 0))
+
+
 def test_a_standby_keeps_its_copies_and_gets_no_topics_of_its_own(standby):
     with pytest.raises(Exception, match="standby"):
         Sqs(standby.nodes, "idle").queue.delete_queue()

@@ -11,7 +11,7 @@ use highwater_groups::queue::command::{MoveError, SettleError};
 use highwater_groups::queue::{AckToken, Batching, Outcome, Reason, Stall, Terms};
 use highwater_metadata::SQS_GROUP;
 use highwater_proto::v1;
-use highwater_types::{Offset, wire};
+use highwater_types::{ErrorCode, Offset, wire};
 
 use super::{Ask, Attendance, Call, Counts, Delivery, FORMAT, Proto, Reply, Take, Verdict, decode};
 use crate::append::{AppendOptions, Room};
@@ -29,6 +29,8 @@ struct Leader<'a> {
     replica: LocalReplica,
     queue: LocalQueue,
     declared: Option<Declared>,
+    /// True for a count on a standby, which gets a queue group from its source before or after the definition.
+    counts_copy: bool,
 }
 
 /// Answers the call of another node.
@@ -49,13 +51,14 @@ pub(super) async fn answer(service: &Service, ask: &Ask) -> Result<Reply> {
         None => LocalQueue::of_node(replica.handle.clone(), SQS_GROUP)?,
     };
     let declared = Declared::of(&service.router.image(), ask.topic, queue.group.as_str());
-    if let Some(declared) = &declared {
+    let counts_copy = matches!(ask.call, Call::Count) && service.router.image().is_on_standby(ask.topic);
+    if let Some(declared) = declared.as_ref().filter(|_| !counts_copy) {
         Box::pin(queue.declare(|now| declared.config(now))).await?;
     }
     if let Some(is_pinned) = ask.poller {
         replica.handle.queues().activity().polled(&queue.group, &queue.worker, is_pinned);
     }
-    Leader { service, replica, queue, declared }.answer(ask).await
+    Leader { service, replica, queue, declared, counts_copy }.answer(ask).await
 }
 
 impl Leader<'_> {
@@ -230,7 +233,14 @@ impl Leader<'_> {
     }
 
     async fn count(&self) -> Result<Reply> {
-        let (stats, _) = self.queue.stats().await?;
+        let (stats, _) = match self.queue.stats().await {
+            // A failover at this moment would deliver every record.
+            Err(error) if self.counts_copy && error.code == ErrorCode::UnknownGroup => {
+                let counts = Counts { visible: self.replica.handle.record_count(), ..Counts::default() };
+                return Ok(Reply { counts: Some(counts), ..Reply::default() });
+            }
+            stats => stats?,
+        };
         let stalled = if self.service.is_mover_late(self.replica.topic.id) { stats.dead } else { 0 };
         let counts = Counts {
             visible: stats.unseen + (stats.ready + stats.blocked) as u64,
