@@ -53,7 +53,7 @@ use producer_ids::ProducerIds;
 use task::{Request, Task};
 
 /// The log of the metadata group in a data directory. No topic has this ID.
-pub const METADATA_LOG: LogKey = LogKey::new([0; 16], 0);
+pub const METADATA_LOG: LogKey = LogKey::METADATA;
 
 /// The maximum number of commands that wait for their turn. Senders of more wait for room.
 const COMMANDS_WAITING_MAX: usize = 256;

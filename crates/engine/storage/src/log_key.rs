@@ -14,6 +14,9 @@ pub const LOG_KEY_BYTES: usize = 20;
 pub struct LogKey([u8; 16], u32);
 
 impl LogKey {
+    /// The key of the cluster's metadata.
+    pub const METADATA: Self = Self::new([0; 16], 0);
+
     /// Creates a key from its two parts.
     pub const fn new(group: [u8; 16], number: u32) -> Self {
         Self(group, number)

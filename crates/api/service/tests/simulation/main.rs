@@ -22,6 +22,7 @@ mod history;
 mod host;
 mod links;
 mod lost_write;
+mod many_elections;
 mod mirror;
 mod network;
 mod panics;
@@ -109,6 +110,11 @@ fn unfinished_messages_are_carried_under_faults() {
 #[test]
 fn three_nodes_with_broken_links() {
     run_seeds(THREE, links::random, 2);
+}
+
+#[test]
+fn many_elections_end_and_depose_no_healthy_leader() {
+    run_seeds(THREE, many_elections::after_a_kill, 1);
 }
 
 #[test]
@@ -319,8 +325,8 @@ fn sweep(what: &str, plan: Plan, count: u64) {
     });
     let reports = reports.into_inner().unwrap();
     let sum = |of: &dyn Fn(&Report) -> u64| reports.iter().map(|(_, report)| of(report)).sum::<u64>();
-    let (virtual_s, false_alarms) = (sum(&|report| report.virtual_ms) / 1_000, sum(&|report| report.false_alarms));
-    eprintln!("{what}: {count} seeds, {virtual_s} s of virtual time, {false_alarms} false alarms");
+    let virtual_s = sum(&|report| report.virtual_ms) / 1_000;
+    eprintln!("{what}: {count} seeds, {virtual_s} s of virtual time");
     let events = EVENTS.iter().chain(EVENTS_OF_GROUPS.iter().filter(|_| plan.has_groups));
     let events = events.map(|name| (sum(&|report| report.counts.get(*name).copied().unwrap_or(0)), (*name).to_owned()));
     let faults = plan

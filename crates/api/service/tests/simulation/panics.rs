@@ -1,13 +1,8 @@
 //! Collects the panics of a run, because a panicking task is silent otherwise.
-//!
-//! openraft's debug assertions are active in the simulation. One of them is known to be wrong: a deposed leader's
-//! replication task may request a reversed range. In a release build that becomes a heartbeat, which the follower
-//! rejects because of its vote. The panic ends only that task; it is counted, but not treated as an error.
+//! The debug assertions of openraft and of the steady state are active in the simulation.
 
 use std::cell::RefCell;
 use std::sync::Once;
-
-const KNOWN: &[&str] = &["stream_state.rs:228"];
 
 thread_local! {
     static SEEN: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -47,9 +42,7 @@ pub fn watch() -> Watch {
     Watch
 }
 
-/// Returns the panics since the last call: the messages of real ones, and the number of known false alarms.
-pub fn take() -> (Vec<String>, u64) {
-    let (known, ours): (Vec<String>, Vec<String>) =
-        SEEN.take().into_iter().partition(|words| KNOWN.iter().any(|known| words.contains(known)));
-    (ours, known.len() as u64)
+/// Returns the messages of the panics since the last call.
+pub fn take() -> Vec<String> {
+    SEEN.take()
 }

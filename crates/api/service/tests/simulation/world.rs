@@ -66,7 +66,6 @@ pub struct Report {
     pub violations: Vec<Finding>,
     pub fired: BTreeMap<faults::Kind, u64>,
     pub counts: Counts,
-    pub false_alarms: u64,
     pub virtual_ms: u64,
     pub fingerprint: u64,
     pub lines: Vec<u64>,
@@ -88,7 +87,6 @@ pub struct World {
     simulation: Simulation,
     /// The last recorded state of each replica.
     seen: BTreeMap<(Partition, Machine), Replica>,
-    false_alarms: u64,
 }
 
 /// The state of a replica; `life` grows with each start of its machine, and with each new log.
@@ -114,13 +112,12 @@ pub fn run_life(seed: u64, plan: Plan, life: impl FnOnce(&mut World)) -> Report 
     let mut world = World::new(seed, plan);
     life(&mut world);
     plant(None);
-    let World { history, faults, false_alarms, now, .. } = world;
+    let World { history, faults, now, .. } = world;
     let (fingerprint, lines) = trace::end();
     Report {
         violations: history.findings(),
         fired: faults.fired,
         counts: history.counts(),
-        false_alarms,
         virtual_ms: now,
         fingerprint,
         lines,
@@ -162,7 +159,6 @@ impl World {
             is_over: false,
             simulation,
             seen: BTreeMap::new(),
-            false_alarms: 0,
         }
     }
 
@@ -336,9 +332,7 @@ impl World {
             &self.runtime,
             pin!(self.local.run_until(async { tokio::time::sleep(Duration::from_millis(1)).await })),
         );
-        let (panics, false_alarms) = panics::take();
-        self.false_alarms += false_alarms;
-        for words in panics {
+        for words in panics::take() {
             self.history.object("nothing_panics", words);
         }
         if self.now.is_multiple_of(LOOK_MS) {

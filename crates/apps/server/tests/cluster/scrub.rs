@@ -16,7 +16,7 @@ use highwater_types::{PartitionId, Timestamp, TopicName};
 
 use super::harness::{Cluster, Wire, run, until};
 
-/// The first five fill a segment. The others keep a new leader, which reads from the middle of its log, away from them.
+/// The first five fill a segment. The others keep a new leader, which may search from the middle of its log, away from them.
 fn values() -> Vec<Bytes> {
     (1..=36).map(|byte| vec![byte; if byte <= 6 { 200_000 } else { 1 }].into()).collect()
 }
@@ -188,15 +188,17 @@ fn a_damaged_leader_fills_a_replica_that_was_away() {
 fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
     run(async {
         let (mut cluster, topic) = start(3, "0").await;
-        // The first probe of a new leader begins at entry 24, shortly before the last record of the first segment.
-        for byte in 1..=56 {
+        // A search in this log begins at entry 24, shortly before the last record of the first segment.
+        for byte in 1..=48 {
             cluster.append(&topic, 0, &vec![byte; if (21..=26).contains(&byte) { 200_000 } else { 1 }]).await;
         }
         cluster.until_caught_up(&topic, 0).await;
         cluster.stop_all().await;
         (1..=3).for_each(|number| damage(&cluster, number, &topic, 25));
-        cluster.start_all().await;
+        // The leader has to search for the end of the log of node 3, which has not voted and lacks its last entries.
+        cluster.start_some(&[1, 2]).await;
         cluster.append(&topic, 0, b"after").await;
+        cluster.start_all().await;
         cluster.until_caught_up(&topic, 0).await;
         until_health(&cluster, "has sent an intact copy", true).await;
         kill_all(&mut cluster).await;

@@ -2,7 +2,8 @@
 //! the heartbeats of all of them.
 //!
 //! Owns: the task that checks the timers of all replicas of a node, and the messages between two nodes.
-//! Never: decides when to heartbeat or campaign; [`election_timer`](super::election_timer) does.
+//! Never: decides when to heartbeat or campaign; [`election_timer`](super::election_timer) and
+//! [`campaigns`](super::campaigns) do.
 //!
 //! ```text
 //!   leader's node:    check all ──► (group, term, last entry)... ──► members' nodes: agree, except for these groups
@@ -23,7 +24,7 @@ use highwater_storage::LogKey;
 use highwater_types::NodeId;
 use tokio::time::Instant;
 
-use super::campaign_limit::CampaignLimit;
+use super::campaigns::{Campaigns, Findings};
 use super::election_timer::{Action, IdleState};
 use super::inbox::Input;
 use super::network::PeerNetwork;
@@ -69,12 +70,17 @@ impl PeerNetwork {
         drop(self);
         // The messages that are not answered yet, and the nodes that they went to.
         let (mut unanswered, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
-        let (mut sends, mut campaigns, mut checked_at) = (false, CampaignLimit::new(), clock.instant());
+        let mut sends = false;
+        let mut campaigns = Campaigns::new();
+        let mut due_at = clock.instant();
         while let Some(groups) = groups.upgrade() {
             sends = !sends;
             let now = clock.instant();
-            campaigns.begin_check(now.duration_since(std::mem::replace(&mut checked_at, now)));
-            for (node, idle) in check_all(&groups, &mut campaigns, now) {
+            let mut found = Findings { delay: now.duration_since(due_at), ..Findings::default() };
+            due_at = now + CHECK_INTERVAL;
+            let to_report = check_all(&groups, &mut found, now);
+            begin_campaigns(&groups, &mut campaigns, found, peers.as_ref(), now);
+            for (node, idle) in to_report {
                 if let Some(peers) = peers.clone().filter(|_| sends && busy.insert(node)) {
                     unanswered.push(send(peers, node, idle, clock.instant()));
                 }
@@ -100,21 +106,46 @@ impl PeerNetwork {
     }
 }
 
-/// Checks the timers of all replicas, and does what is due. Returns the idle Raft groups to report to each other node.
-fn check_all(groups: &RaftGroups, campaigns: &mut CampaignLimit, now: Instant) -> BTreeMap<NodeId, IdleGroups> {
+/// Checks the timers of all replicas, sends the heartbeats that are due, and adds the campaigns to `found`. Returns the
+/// idle Raft groups to report to each other node.
+fn check_all(groups: &RaftGroups, found: &mut Findings, now: Instant) -> BTreeMap<NodeId, IdleGroups> {
     let mut to_report = BTreeMap::<_, IdleGroups>::new();
     groups.for_each_timed(|key, group| {
         let (action, idle) = group.timer.check(now);
+        found.open.extend(group.timer.age_of_open_campaign(now));
         match action {
             Action::Heartbeat => group.inbox.notify(Input::Heartbeat),
-            Action::Campaign if group.is_able_to_lead() && campaigns.admit() => group.inbox.notify(Input::Campaign),
-            Action::Campaign | Action::Nothing => {}
+            Action::Campaign(due) => found.due.push((key, due)),
+            Action::Nothing => {}
         }
         if let Some((idle, others)) = idle {
             others.into_iter().for_each(|node| to_report.entry(node).or_default().push((key, idle)));
         }
     });
     to_report
+}
+
+fn begin_campaigns(
+    groups: &RaftGroups,
+    campaigns: &mut Campaigns,
+    found: Findings,
+    peers: Option<&Peers>,
+    now: Instant,
+) {
+    let silence = |node: NodeId| peers.filter(|peers| peers.is_connected(node))?.heard(node);
+    let waited = campaigns.waiting();
+    for key in campaigns.admit(found, silence, now) {
+        let Some(group) = groups.get(key) else { continue };
+        group.timer.begin_campaign(now);
+        if group.is_able_to_lead() {
+            group.inbox.notify(Input::Campaign);
+        } else {
+            group.timer.lock().withdraw_campaign();
+        }
+    }
+    if (waited == 0) != (campaigns.waiting() == 0) {
+        tracing::debug!(waiting = campaigns.waiting(), "the number of elections that wait for others has changed");
+    }
 }
 
 /// Reports idle Raft groups to a node, in as many messages as they take.

@@ -25,7 +25,7 @@ pub(super) const IN_FLIGHT_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(super) const COMMIT_LINGER: Duration = Duration::from_millis(5);
 
 /// Returns the configuration of the Raft group that messages call `group`.
-pub(super) fn config(group: &str, keeps_leading: bool) -> Config {
+pub(super) fn config(group: &str) -> Config {
     Config {
         cluster_name: group.to_owned(),
         heartbeat_interval: HEARTBEAT_MS,
@@ -39,10 +39,11 @@ pub(super) fn config(group: &str, keeps_leading: bool) -> Config {
         enable_pre_vote: Some(true),
         // One task of the node drives the timers of all Raft groups.
         enable_tick: false,
+        enable_elect: false,
         // The leader repairs a replica that lost an unacknowledged tail.
         allow_log_reversion: Some(true),
-        // Only a resumed core continues its term, so that one leader epoch never spans a restart of the process.
-        enable_leader_restore: Some(keeps_leading),
+        // The timer decides when a former leader campaigns, because it may not be allowed to yet.
+        enable_leader_restore: Some(false),
         ..Config::default()
     }
 }

@@ -34,8 +34,9 @@ pub(super) fn placeholder(id: EntryId) -> RaftEntry {
 
 /// Returns the ID of the damaged entry if a read has returned its [`placeholder`], which is then its only entry.
 pub(super) fn placeholder_in(entries: &[RaftEntry]) -> Option<LogId> {
-    let EntryPayload::Normal(Command::Stored(first)) = &entries.first()?.payload else { return None };
-    (first.kind == EntryKind::Data && first.payload.is_empty()).then(|| log_id(first.id))
+    let entry = entries.first()?;
+    let EntryPayload::Normal(Command::Stored(first)) = &entry.payload else { return None };
+    (first.kind == EntryKind::Data && first.payload.is_empty()).then_some(entry.log_id)
 }
 
 /// Gives the node time to repair an entry if the damage also hides its term, so that it can have no placeholder.

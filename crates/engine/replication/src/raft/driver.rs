@@ -3,8 +3,8 @@
 //! ```text
 //!                 the term and the members are settled
 //!   with_core ───────────────────────────────────────────► steady
-//!   openraft  ◄─────────────────────────────────────────── append, count, apply
-//!                 anything else: a vote, a conflict, a change of members, a purge
+//!   openraft  ◄─────────────────────────────────────────── append, count, apply, purge
+//!                 anything else: a vote, a conflict, a change of members
 //! ```
 //!
 //! To openraft, a steady state is a restart in which nothing was lost and the log has grown. Each replica changes on its
@@ -15,6 +15,7 @@
 //! - At a change, the log has released all appends, because either side takes the log that it finds for durable.
 
 mod parking;
+mod running_core;
 mod with_core;
 
 use std::collections::VecDeque;
@@ -23,21 +24,20 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use highwater_types::NodeId;
-use tokio::sync::oneshot;
+use highwater_storage::framed_bytes;
+use highwater_types::EntryId;
 
+pub(super) use self::running_core::RunningCore;
 use self::with_core::WithCore;
-use super::config::config;
 use super::inbox::{Inbox, Input, Stopped};
 use super::log_store::LogStore;
 use super::network::GroupNetwork;
 use super::proposal::Undecided;
 use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
-use super::state_machine::{LentMachine, StateMachine};
+use super::state_machine::StateMachine;
 use super::steady;
 use super::supervisor::Supervisor;
-use super::types::{Raft, raft_node};
 use super::view::{SharedView, View};
 use crate::planted::{Bug, is_planted};
 
@@ -72,32 +72,6 @@ impl End {
 impl From<Stopped> for End {
     fn from(_: Stopped) -> Self {
         Self::Stopped
-    }
-}
-
-/// A core that runs.
-pub(super) struct RunningCore {
-    pub(super) raft: Raft,
-    /// Resolves when openraft has let go of the state machine.
-    machine: oneshot::Receiver<Box<StateMachine>>,
-}
-
-impl RunningCore {
-    /// Starts a core from what is stored. With `keeps_leading`, a leader continues its term. The error is a text.
-    pub(super) async fn start(
-        (group, node): (&str, NodeId),
-        network: GroupNetwork,
-        store: LogStore,
-        machine: Box<StateMachine>,
-        keeps_leading: bool,
-    ) -> Result<Self, String> {
-        let config = config(group, keeps_leading).validate().map_err(|error| error.to_string())?;
-        let (lent, machine) = LentMachine::new(machine);
-        let raft = Raft::new(raft_node(node), Arc::new(config), network, store, lent).await;
-        let raft = raft.map_err(|fatal| fatal.to_string())?;
-        // Its metrics are empty before its first round.
-        raft.with_raft_state(|_| ()).await.map_err(|fatal| fatal.to_string())?;
-        Ok(Self { raft, machine })
     }
 }
 
@@ -151,9 +125,26 @@ impl Driver {
         }
         let view = self.view.get();
         self.network.note_matched(&view);
-        let (name, network, store) = ((self.supervisor.group(), view.node), self.network.clone(), self.store.clone());
-        let core = RunningCore::start(name, network, store, machine, view.is_leader).await.map_err(End::Failed)?;
-        self.view.follow(&core.raft);
+        let name = (self.supervisor.group(), view.node);
+        let starting =
+            RunningCore::start(name, self.network.clone(), self.store.clone(), machine, self.leads_after(&view));
+        let core = starting.await.map_err(End::Failed)?;
+        self.view.follow(&core);
         Ok(core)
+    }
+
+    /// Returns the last entry of the log if the next core continues to lead.
+    fn leads_after(&self, view: &View) -> Option<EntryId> {
+        // The previous core may have seen a later term between the last view and its end.
+        let still_leads = view.is_leader && self.store.vote().is_ok_and(|vote| vote == Some(view.vote));
+        if !still_leads {
+            return None;
+        }
+        // A core that waits for disk space answers nothing, and could not purge the log either.
+        if let Err(reason) = self.store.log().reserve_urgently(framed_bytes(0)) {
+            tracing::info!(group = self.supervisor.group(), %reason, "the leader steps down, because it cannot write");
+            return None;
+        }
+        self.store.log().state().last
     }
 }

@@ -60,6 +60,12 @@ const STAGGER: Duration = Duration::from_millis(250);
 /// The minimum pause between two campaigns. The actual pause is up to twice as long.
 const CAMPAIGN_PAUSE_MS: u64 = 400;
 
+/// The time after which a campaign without a result no longer counts as open. Its requests have timed out by then.
+const CAMPAIGN_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// The time for which a leader without a lease answers the campaigns of its followers with heartbeats.
+const DEFENCE: Duration = Duration::from_secs(1);
+
 /// The state of an idle Raft group: every entry up to `last`, the end of the log, is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IdleState {
@@ -120,8 +126,35 @@ pub(super) enum Action {
     Nothing,
     /// Send heartbeats.
     Heartbeat,
-    /// Make the core campaign.
-    Campaign,
+    /// Make the core campaign. This stays due until [`ElectionTimer::begin_campaign`].
+    Campaign(Candidacy),
+}
+
+/// A campaign that is due, with the facts by which the node [decides when it begins](super::campaigns).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Candidacy {
+    /// The leader that it would replace.
+    pub(super) leader: Option<NodeId>,
+    /// The time since the timeout for that leader passed.
+    pub(super) overdue: Duration,
+    /// The number of campaigns since then.
+    pub(super) attempts: u64,
+    /// Set unless the last contact to a leader was an append.
+    pub(super) was_idle: bool,
+    /// The place of this replica in the order of its Raft group.
+    pub(super) rank: u32,
+    /// A number that differs between replicas.
+    pub(super) tie_break: u64,
+}
+
+/// A campaign whose result is not known yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OpenCampaign {
+    pub(super) began: Instant,
+    /// The term of the replica at that time.
+    pub(super) term: Term,
+    /// The number of voters that have refused the pre-vote, or were not reached.
+    pub(super) refusals: usize,
 }
 
 /// The timer of one replica.
@@ -142,6 +175,9 @@ pub(super) struct ElectionTimer {
     /// The earliest time of the next campaign, and the number of campaigns so far.
     campaign_after: Option<Instant>,
     campaigns: u64,
+    open_campaign: Option<OpenCampaign>,
+    /// When a follower first campaigned against this leader since a majority last answered it.
+    challenged_at: Option<Instant>,
     /// Set while the Raft group has been idle for long enough to become quiet.
     is_idle: bool,
     is_quiet: bool,
@@ -156,7 +192,8 @@ impl ElectionTimer {
             return self.check_leader(others, behind, *idle, *quorum_age, now);
         }
         self.note_idle(None, now);
-        let due = match role {
+        self.challenged_at = None;
+        match role {
             Role::Follower { leader, term, rank: Some(rank), .. } => {
                 let contact = self.contact.filter(|contact| (contact.leader, contact.term) == (*leader, *term));
                 let since = match contact {
@@ -167,17 +204,19 @@ impl ElectionTimer {
                     // The leader became known just now, perhaps only from the vote on disk, so the timeout begins now.
                     None => *self.leaderless_since.get_or_insert(now) + APPEND_TIMEOUT,
                 };
-                since + STAGGER * *rank
+                self.candidacy(Some(*leader), *rank, since, now, seed)
             }
             Role::Leaderless { rank } => {
-                *self.leaderless_since.get_or_insert(now) + NO_LEADER_TIMEOUT + STAGGER * *rank
+                let since = *self.leaderless_since.get_or_insert(now) + NO_LEADER_TIMEOUT;
+                self.candidacy(None, *rank, since, now, seed)
             }
-            Role::Leader { .. } | Role::Follower { rank: None, .. } | Role::Observer => return Action::Nothing,
-        };
-        self.campaign(due, now, seed)
+            Role::Leader { .. } | Role::Follower { rank: None, .. } | Role::Observer => Action::Nothing,
+        }
     }
 
-    fn campaign(&mut self, due: Instant, now: Instant, seed: u64) -> Action {
+    /// Returns a campaign if one is due. `timeout` is the time at which the first replica in the order campaigns.
+    fn candidacy(&mut self, leader: Option<NodeId>, rank: u32, timeout: Instant, now: Instant, seed: u64) -> Action {
+        let due = timeout + STAGGER * rank;
         if now < due {
             (self.campaign_after, self.campaigns) = (None, 0);
             return Action::Nothing;
@@ -185,10 +224,52 @@ impl ElectionTimer {
         if self.campaign_after.is_some_and(|after| now < after) {
             return Action::Nothing;
         }
+        Action::Campaign(Candidacy {
+            leader,
+            overdue: now.duration_since(due),
+            attempts: self.campaigns,
+            was_idle: self.contact.is_none_or(|contact| contact.is_heartbeat),
+            rank,
+            tie_break: pseudo_random(seed, 0),
+        })
+    }
+
+    /// Notes that the campaign begins that was due. `term` is the current one.
+    pub(super) fn begin_campaign(&mut self, term: Term, now: Instant, seed: u64) {
         self.campaigns += 1;
         let jitter = pseudo_random(seed, self.campaigns) % CAMPAIGN_PAUSE_MS;
         self.campaign_after = Some(now + Duration::from_millis(CAMPAIGN_PAUSE_MS + jitter));
-        Action::Campaign
+        self.open_campaign = Some(OpenCampaign { began: now, term, refusals: 0 });
+    }
+
+    /// Notes that a voter has refused the pre-vote, or was not reached.
+    pub(super) const fn campaign_refused(&mut self) {
+        if let Some(campaign) = &mut self.open_campaign {
+            campaign.refusals += 1;
+        }
+    }
+
+    /// Ends the open campaign. The next one is due after the usual pause.
+    pub(super) const fn withdraw_campaign(&mut self) {
+        self.open_campaign = None;
+    }
+
+    /// Returns the last campaign, unless it has timed out or a leader has made contact since it began.
+    pub(super) fn open_campaign(&self, now: Instant) -> Option<OpenCampaign> {
+        let campaign = self.open_campaign?;
+        let has_leader = self.contact.is_some_and(|contact| contact.at > campaign.began);
+        (!has_leader && now < campaign.began + CAMPAIGN_TIMEOUT).then_some(campaign)
+    }
+
+    /// Gives a candidate whose pre-vote was granted the time to win. A campaign of this replica would split the votes.
+    pub(super) fn candidate_supported(&mut self, now: Instant) {
+        self.campaign_after = self.campaign_after.max(Some(now + STAGGER));
+    }
+
+    /// Returns whether this leader, which has no lease, still refuses a follower that campaigns. Its heartbeats may only
+    /// have been late. If a majority does not answer the next ones either, it makes way.
+    pub(super) fn defends_leadership(&mut self, now: Instant) -> bool {
+        now < *self.challenged_at.get_or_insert(now) + DEFENCE
     }
 
     fn check_leader(
@@ -210,8 +291,10 @@ impl ElectionTimer {
         self.is_quiet = self.is_idle && self.disagreed.is_empty() && !owes_answer && 2 * agreeing > 1 + others.len();
         if self.is_quiet {
             self.needs_renewal = true;
+            self.challenged_at = None;
         } else if quorum_age.is_some_and(|age| age < LEASE) {
             self.needs_renewal = false;
+            self.challenged_at = None;
         }
         let is_due = self.heartbeat_at.is_none_or(|at| now.duration_since(at) >= HEARTBEAT_INTERVAL);
         if self.is_quiet || others.is_empty() || !is_due {

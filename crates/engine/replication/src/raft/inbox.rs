@@ -7,22 +7,24 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use highwater_storage::Poisoned;
+use highwater_storage::{LogError, Poisoned};
 use highwater_types::EntryId;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::sync::oneshot;
 
+use super::core_handle::CoreHandle;
 use super::proposal::Submitted;
 use super::proposal_guard::ProposalGuard;
 use super::read_barrier::ReadBarrierError;
 use super::state_machine::StateMachine;
-use super::types::{Raft, TypeConfig};
+use super::types::TypeConfig;
+use super::wire::AppendResponse;
 use crate::sync::lock;
 
 /// The most inputs that wait. Writers and links have far lower limits on what they have in flight.
 const INPUTS_MAX: usize = 65_536;
 
-pub(super) type AppendReply = oneshot::Sender<AppendEntriesResponse<TypeConfig>>;
+pub(super) type AppendReply = oneshot::Sender<AppendResponse>;
 pub(super) type ReadReply = oneshot::Sender<Result<(), ReadBarrierError>>;
 
 /// Work for the driver. A reply is dropped if the replica stops.
@@ -38,22 +40,31 @@ pub(super) enum Input {
     Core(oneshot::Sender<Core>),
     /// Runs between two applied entries.
     Machine(Box<dyn FnOnce(&mut StateMachine) + Send>),
+    /// Asks the steady state to purge the log through this entry, which is the durable boundary of the snapshot.
+    Purge(EntryId, oneshot::Sender<Purged>),
     /// The log has released an append of the steady state that ends with this entry.
     Released(Result<EntryId, Poisoned>),
     /// The replica is about to be stopped, and no longer counts as a leader.
     Retire,
 }
 
+/// The answer to [`Input::Purge`].
+pub(super) enum Purged {
+    Done(Result<(), LogError>),
+    /// The core runs, or has to wait for a peer that still receives these entries.
+    NeedsCore,
+}
+
 /// openraft's core, which keeps running as long as this exists.
 pub(super) struct Core {
-    pub(super) raft: Raft,
+    pub(super) raft: CoreHandle,
     pub(super) _in_use: oneshot::Sender<()>,
 }
 
 impl Deref for Core {
-    type Target = Raft;
+    type Target = CoreHandle;
 
-    fn deref(&self) -> &Raft {
+    fn deref(&self) -> &CoreHandle {
         &self.raft
     }
 }

@@ -244,6 +244,16 @@ impl LogStore {
         (from.max(first), below.min(end))
     }
 
+    /// Returns the indexes of a range to apply. The state machine must not miss an entry, so a purged one stays in the
+    /// range, and is an error.
+    pub(super) fn bounds_to_apply(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
+        let (first, below) = self.bounds(range);
+        match range.start_bound() {
+            Bound::Included(start) => (*start, below),
+            _ => (first, below),
+        }
+    }
+
     /// Returns the first index from `from` on that the log holds. It differs from `from` only in openraft's test suite,
     /// whose logs begin anywhere; other logs begin at 0 or after the purged entries.
     fn first_held(&self, from: u64, below: u64) -> io::Result<u64> {
@@ -312,12 +322,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (first, below) = self.bounds(&range);
-        // The state machine must not miss an entry: a purged one is an error, not a gap.
-        let next = match range.start_bound() {
-            Bound::Included(start) => *start,
-            _ => first,
-        };
+        let (next, below) = self.bounds_to_apply(&range);
         stream::iter(self.to_apply(next, below))
     }
 

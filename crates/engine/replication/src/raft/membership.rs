@@ -18,7 +18,7 @@ use futures_util::future::BoxFuture;
 use highwater_types::{LogIndex, NodeId};
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 
 use super::read_barrier::ReadBarrierError;
 use super::replica::Replica;
@@ -240,8 +240,10 @@ fn refusal(error: &ClientWriteError<TypeConfig>) -> MembershipError {
         ClientWriteError::ForwardToLeader(forward) | ClientWriteError::LogEntryDiscarded(forward) => {
             MembershipError::NotLeader { leader: forward.leader_id.map(NodeId::new) }
         }
-        ClientWriteError::ChangeMembershipError(openraft::errors::ChangeMembershipError::InProgress(_)) => {
-            MembershipError::InProgress
+        ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => MembershipError::InProgress,
+        // The read barrier before the change has waited for the leader's first commit in vain.
+        ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)) => {
+            MembershipError::NoQuorum
         }
         other => MembershipError::Refused { reason: other.to_string() },
     }

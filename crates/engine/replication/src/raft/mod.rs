@@ -15,22 +15,25 @@
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
 //! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
 //! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
+//! | `core_handle`, `core_store`, `inherited` | what one core sees of the requests and the log |
 //! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
-//! | `election_timer`, `replica_timer`, `campaign_limit`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
+//! | `election_timer`, `replica_timer`, `campaigns`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
 //! | `damage`, `recovery`, `power_loss` | replicas that lack what they acknowledged |
 //! | `offline`, `seed` | the files of a replica that does not run |
-//! | `types`, `config`, `runtime` | how openraft is configured |
+//! | `types`, `leader_id`, `config`, `runtime` | how openraft is configured |
 
 mod admission;
-mod campaign_limit;
+mod campaigns;
 mod catch_up;
 mod checkpoint;
 mod coalesced_heartbeats;
 mod codec;
 mod config;
+mod core_handle;
+mod core_store;
 mod damage;
 mod driver;
 mod election_timer;
@@ -41,8 +44,10 @@ mod full_disk;
 mod in_flight;
 mod inbox;
 mod incoming_snapshot;
+mod inherited;
 mod installed;
 mod joined;
+mod leader_id;
 mod leadership_transfer;
 mod log_store;
 mod membership;

@@ -3,8 +3,8 @@
 
 mod appends;
 mod client;
+mod common_entries;
 mod damaged_entry;
-mod probe;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use highwater_storage::{EntryKind, Joined, Log, ReserveError, framed_bytes};
 use highwater_types::{EntryId, NodeId, Term};
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use super::checkpoint::Saved;
 use super::damage::{DamageHandler, contradicts};
@@ -21,7 +21,7 @@ use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
 use super::types::{Command, RaftEntry, Snapshot, TypeConfig, entry_id};
 use super::view::{SharedView, View};
-use super::wire::{Reply, Request, SnapshotPart};
+use super::wire::{AppendResponse, Reply, Request, SnapshotPart};
 use super::{admission, codec, joined};
 use crate::disk_gate::DiskGate;
 
@@ -29,6 +29,8 @@ use crate::disk_gate::DiskGate;
 /// the entry with which a leader begins. A caller that reserves space for other entries adds this, because reservations do
 /// not add up.
 pub const OWN_BYTES_MAX: u64 = 4096;
+
+const LEADER_IS_ALIVE: &str = "its leader is alive";
 
 /// The inbox of a replica, and what has to be checked before a request reaches it.
 pub(crate) struct RaftGroup {
@@ -92,27 +94,46 @@ impl RaftGroup {
             Request::Append(append) => self.append(from, append).await,
             Request::LogEnd => Ok(Reply::LogEnd(self.recovery.log_end(&self.log))),
             Request::Admit { generation, committed } => admission::answer(&self.log, generation, committed).await,
-            Request::Vote(vote) | Request::PreVote(vote) if !vote.leadership_transfer && self.has_live_leader() => {
-                Err("its leader is alive".to_owned())
-            }
-            Request::Vote(vote) => {
-                let lost_below = self.log.lost_below();
-                let response = self.inbox.core().await?.vote(vote).await.map_err(|fatal| fatal.to_string())?;
-                Ok(match lost_below {
-                    Some(lost_below) if response.vote_granted => Reply::VoteAfterLoss(response, lost_below),
-                    _ => Reply::Vote(response),
-                })
-            }
-            Request::PreVote(_) if self.timer.lock().refuses_candidate(from, self.timer.now()) => {
-                Err("its leader is alive".to_owned())
-            }
-            Request::PreVote(vote) => {
-                self.inbox.core().await?.pre_vote(vote).await.map(Reply::Vote).map_err(|fatal| fatal.to_string())
-            }
+            Request::Vote(request) => self.vote(request).await,
+            Request::PreVote(request) => self.pre_vote(from, request).await,
             Request::TransferLeader(transfer) => self.take_over(transfer).await,
             Request::Snapshot(part) => self.take_snapshot_part(from, part).await,
             Request::State(part) => self.take_state_part(from, part).await,
         }
+    }
+
+    async fn vote(&self, mut request: VoteRequest<TypeConfig>) -> Result<Reply, String> {
+        // A transfer ends the lease only of the leader that has asked for it, which is that of the previous term.
+        let own = self.view.read(|view| view.vote);
+        let succeeds_leader = own.committed && own.leader_id.term + 1 == request.vote.leader_id.term;
+        let is_transfer = request.leadership_transfer_from.is_some() && succeeds_leader;
+        request.leadership_transfer_from = is_transfer.then_some(own);
+        if !is_transfer && self.has_live_leader() {
+            return Err(LEADER_IS_ALIVE.to_owned());
+        }
+        let lost_below = self.log.lost_below();
+        let response = self.inbox.core().await?.vote(request).await?;
+        Ok(match lost_below {
+            Some(lost_below) if response.vote_granted => Reply::VoteAfterLoss(response, lost_below),
+            _ => Reply::Vote(response),
+        })
+    }
+
+    async fn pre_vote(&self, from: NodeId, request: VoteRequest<TypeConfig>) -> Result<Reply, String> {
+        if self.has_live_leader() || self.timer.lock().refuses_candidate(from, self.timer.now()) {
+            return Err(LEADER_IS_ALIVE.to_owned());
+        }
+        let is_own_follower =
+            self.view.read(|view| view.peer(from).is_some() && view.term().get() + 1 == request.vote.leader_id.term);
+        if is_own_follower && self.view.is_steady() && self.timer.lock().defends_leadership(self.timer.now()) {
+            self.inbox.notify(Input::Heartbeat);
+            return Err(LEADER_IS_ALIVE.to_owned());
+        }
+        let response = self.inbox.core().await?.pre_vote(request).await?;
+        if response.vote_granted {
+            self.timer.lock().candidate_supported(self.timer.now());
+        }
+        Ok(Reply::Vote(response))
     }
 
     async fn append(&self, from: NodeId, append: AppendEntriesRequest<TypeConfig>) -> Result<Reply, String> {
@@ -124,13 +145,13 @@ impl RaftGroup {
         let named = append.entries.last().map(|entry| &entry.log_id).or(append.prev_log_id.as_ref()).map(entry_id);
         let response = self.inbox.ask(|reply| Input::Append(append, reply)).await?;
         let now = self.timer.now();
-        if matches!(response, AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)) {
+        let is_success = response == AppendResponse::Success;
+        if is_success {
             self.recovery.append_accepted(committed, term);
         }
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, AppendResponse::HigherVote(_)) {
             self.timer.lock().append_accepted(from, term, now);
         }
-        let is_success = response == AppendEntriesResponse::Success;
         if is_success && committed.is_some() && named >= committed {
             self.readers.caught_up(now);
         }
@@ -164,11 +185,11 @@ impl RaftGroup {
                 entries: Vec::new(),
                 leader_commit: None,
             };
-            core.append_entries(heartbeat).await.map_err(|error| error.to_string())?;
+            core.append_entries(heartbeat).await?;
         }
         self.timer.lock().forget_leader();
         let response = core.handle_transfer_leader(transfer).await;
-        response.map(Reply::TransferLeader).map_err(|fatal| fatal.to_string())
+        response.map(Reply::TransferLeader)
     }
 
     async fn take_snapshot_part(&self, from: NodeId, part: SnapshotPart) -> Result<Reply, String> {
@@ -176,7 +197,7 @@ impl RaftGroup {
         self.check_history(from, part.meta.last_log_id.iter().map(entry_id)).await?;
         let core = self.inbox.core().await?;
         let installed = core.install_full_snapshot(part.vote, Snapshot { meta: part.meta, snapshot }).await;
-        installed.map(Reply::Snapshot).map_err(|fatal| fatal.to_string())
+        installed.map(Reply::Snapshot)
     }
 
     /// Stops the replica if the leader's log, of which it sent this part, lacks what was committed here.

@@ -53,6 +53,8 @@ struct Inner {
     writes_paused: watch::Sender<bool>,
     /// One permit: the members are changed in one place at a time.
     membership_changes: Semaphore,
+    /// One permit, so that one trim does not purge up to the boundary that another one is still writing.
+    trims: Semaphore,
     stop: CancellationToken,
     /// The replica's own tasks, and openraft's as long as they hold the log.
     tasks: TaskTracker,

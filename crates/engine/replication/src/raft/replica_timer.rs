@@ -1,6 +1,7 @@
 //! The timer of a replica, applied to the role that its view shows.
 
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
@@ -57,6 +58,21 @@ impl ReplicaTimer {
             Role::Leader { others, .. } => (action, timer.idle_state().map(|idle| (idle, others))),
             _ => (action, None),
         }
+    }
+
+    pub(super) fn begin_campaign(&self, now: Instant) {
+        let term = self.view.read(View::term);
+        self.lock().begin_campaign(term, now, self.seed);
+    }
+
+    /// Returns the age of a campaign that has neither failed nor led to a commit yet.
+    pub(super) fn age_of_open_campaign(&self, now: Instant) -> Option<Duration> {
+        let campaign = self.lock().open_campaign(now)?;
+        let has_ended = self.view.read(|view| {
+            let has_failed = 2 * campaign.refusals >= view.voters().count();
+            has_failed || view.applied.is_some_and(|applied| applied.term > campaign.term)
+        });
+        (!has_ended).then(|| now.duration_since(campaign.began))
     }
 
     fn role(&self, now: Instant) -> Role {

@@ -317,7 +317,9 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         // `checkpoint::load` has made sure that this is not beyond the end of the log.
-        Ok((self.at.applied.map(log_id), stored_membership(self.at.membership.as_ref())?))
+        let applied = self.inherited.mark_optional(self.at.applied.map(log_id));
+        let members = stored_membership(self.at.membership.as_ref())?;
+        Ok((applied, self.inherited.mark_members(&members)))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> io::Result<()>
@@ -327,6 +329,7 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
         let mut answers = Vec::new();
         let mut unpublished = 0;
         while let Some((entry, responder)) = entries.try_next().await? {
+            self.apply_left_out(entry.log_id.index).await?;
             let applied = self.apply_entry(entry)?;
             answers.extend(responder.map(|responder| (responder, applied)));
             unpublished += 1;
@@ -352,11 +355,11 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
         if self.at.boundary.is_none() && !force {
             return None;
         }
-        Some(SnapshotBuilder { snapshot: Some(self.snapshot()) })
+        Some(SnapshotBuilder { snapshot: Some(self.marked_snapshot()) })
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder { snapshot: Some(self.snapshot()) }
+        SnapshotBuilder { snapshot: Some(self.marked_snapshot()) }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
@@ -384,7 +387,7 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        self.at.boundary.as_ref().map(|_| self.snapshot()).transpose()
+        self.at.boundary.as_ref().map(|_| self.marked_snapshot()).transpose()
     }
 }
 

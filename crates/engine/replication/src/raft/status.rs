@@ -80,7 +80,7 @@ impl Members {
         let mut next = || configs.next().map(|ids| ids.iter().copied().map(node).collect::<BTreeSet<_>>());
         let voters = next().unwrap_or_default();
         let incoming = next();
-        let learners = stored.membership().learner_ids().map(node).collect();
+        let learners = stored.membership().non_write_voter_ids().map(node).collect();
         Self { voters, incoming, learners }
     }
 }

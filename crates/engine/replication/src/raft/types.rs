@@ -1,6 +1,6 @@
 //! The types with which this broker configures openraft, and their conversion to and from the broker's own types.
 //!
-//! Each term has at most one leader (`leader_id_std`), so the leader epoch of a batch is its term, and a log ID is a
+//! Each term has at most one leader, so the leader epoch of a batch is its term, and a log ID is a
 //! term and an index: exactly an [`EntryId`]. Serde serialises nothing here; `codec` encodes what goes to disk.
 
 use std::fmt;
@@ -8,11 +8,11 @@ use std::fmt;
 use bytes::Bytes;
 use highwater_storage::{Entry, EntryKind, Joined};
 use highwater_types::{EntryId, NodeId, Offset};
-use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_std};
-use openraft::vote::{RaftLeaderId, RaftLeaderIdExt};
+use openraft::impls::{BoxedErrorSource, InlineBatch};
 use openraft::{OptionalSend, RaftTypeConfig};
 use tokio::sync::oneshot;
 
+use super::leader_id::{EntryTerm, LeaderId};
 use super::proposal_guard::{GuardedResponder, ProposalGuard};
 use super::state_machine::LentMachine;
 
@@ -26,10 +26,12 @@ impl RaftTypeConfig for TypeConfig {
     type NodeId = u64;
     type Node = ();
     type Term = u64;
-    type LeaderId = leader_id_std::LeaderId<u64, u64>;
+    type LeaderId = LeaderId;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Self::D, u64, ()>;
-    type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, ()>;
+    type Payload = openraft::EntryPayload<Self::D, Membership>;
+    type Entry = openraft::Entry<EntryTerm, Self::Payload>;
     type AsyncRuntime = super::runtime::Runtime;
     type Responder<T>
         = GuardedResponder<T>
@@ -118,8 +120,7 @@ pub(crate) fn entry_id(id: &LogId) -> EntryId {
 
 /// Converts an entry ID to openraft's log ID.
 pub(crate) fn log_id(id: EntryId) -> LogId {
-    // A committed leader ID of this kind does not contain the node, so any number will do.
-    LogId::new(leader_id_std::LeaderId::new_committed(id.term.get(), 0), id.index.get())
+    LogId::new(EntryTerm::from(id.term.get()), id.index.get())
 }
 
 /// Returns openraft's number of a node.

@@ -13,7 +13,8 @@ use openraft::metrics::RaftMetrics;
 use tokio::time::Instant;
 
 use super::config::LEADER_LEASE;
-use super::types::{Raft, StoredMembership, TypeConfig, Vote, entry_id};
+use super::driver::RunningCore;
+use super::types::{StoredMembership, TypeConfig, Vote, entry_id};
 use crate::clock::Clock;
 use crate::sync::lock;
 
@@ -75,6 +76,11 @@ impl View {
         self.is_leader && (self.quorum_at.is_some_and(|at| now < at + LEADER_LEASE) || is_only_voter())
     }
 
+    /// Returns the entry that has set the members.
+    fn members_entry(&self) -> Option<EntryId> {
+        self.members.log_id().as_ref().map(entry_id)
+    }
+
     fn of(metrics: &RaftMetrics<TypeConfig>, now: Instant) -> Self {
         let heard_at = |id: &u64| now.checked_sub(metrics.heartbeat.as_ref()?.get(id)?.as_ref()?.elapsed());
         let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
@@ -120,16 +126,39 @@ pub(super) struct SharedView(Arc<Mutex<Sources>>);
 struct Sources {
     /// The view of the steady state; the last one, while the core runs.
     steady: View,
-    /// The metrics of the core, and when it was started.
-    core: Option<(WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>, Instant)>,
+    core: Option<CoreSource>,
     clock: Clock,
 }
 
+struct CoreSource {
+    metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
+    started: Instant,
+    first_vote: Option<Vote>,
+}
+
+impl CoreSource {
+    fn new(core: &RunningCore, now: Instant) -> Self {
+        Self { metrics: core.raft.metrics(), started: now, first_vote: core.first_vote }
+    }
+
+    fn view(&self, now: Instant) -> View {
+        let mut view = View::of(&self.metrics.borrow_watched(), now);
+        // The core of a follower learns only from the next append that its vote is committed: see `core_store`.
+        let committed = Vote { committed: true, ..view.vote };
+        let leader = NodeId::new(committed.leader_id.voted_for);
+        if self.first_vote == Some(committed) && leader != view.node {
+            view.vote = committed;
+            view.leader = Some(leader);
+        }
+        view
+    }
+}
+
 impl SharedView {
-    pub(super) fn new(raft: &Raft, clock: Clock) -> Self {
-        let (metrics, now) = (raft.metrics(), clock.instant());
-        let steady = View::of(&metrics.borrow_watched(), now);
-        Self(Arc::new(Mutex::new(Sources { steady, core: Some((metrics, now)), clock })))
+    pub(super) fn new(core: &RunningCore, clock: Clock) -> Self {
+        let core = CoreSource::new(core, clock.instant());
+        let steady = core.view(core.started);
+        Self(Arc::new(Mutex::new(Sources { steady, core: Some(core), clock })))
     }
 
     /// Calls `read` with the current view. It must not take a lock.
@@ -152,9 +181,9 @@ impl SharedView {
     }
 
     /// Takes the view from this core from now on.
-    pub(super) fn follow(&self, raft: &Raft) {
+    pub(super) fn follow(&self, core: &RunningCore) {
         let mut sources = lock(&self.0);
-        sources.core = Some((raft.metrics(), sources.clock.instant()));
+        sources.core = Some(CoreSource::new(core, sources.clock.instant()));
     }
 
     /// Changes the view of the steady state, and makes it the current one.
@@ -167,10 +196,11 @@ impl SharedView {
 
 impl Sources {
     fn of_core(&self) -> Option<View> {
-        let ((metrics, started), now) = (self.core.as_ref()?, self.clock.instant());
-        let mut view = View::of(&metrics.borrow_watched(), now);
-        if view.is_leader && view.vote == self.steady.vote && view.members == self.steady.members {
-            view.complete(&self.steady, now < *started + SEARCH_TIME);
+        let core = self.core.as_ref()?;
+        let now = self.clock.instant();
+        let mut view = core.view(now);
+        if view.is_leader && view.vote == self.steady.vote && view.members_entry() == self.steady.members_entry() {
+            view.complete(&self.steady, now < core.started + SEARCH_TIME);
         }
         Some(view)
     }

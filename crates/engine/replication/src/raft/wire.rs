@@ -19,7 +19,7 @@ use highwater_types::{EntryId, LogIndex, Term};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use self::append::{put_append, read_append};
-pub(crate) use self::reply::{Reply, decode_reply, encode_reply};
+pub(crate) use self::reply::{AppendResponse, Reply, decode_reply, encode_reply};
 use super::codec;
 use super::election_timer::IdleState;
 use super::fields::{put_id, put_vote, read_id, read_vote};
@@ -223,13 +223,14 @@ fn open(what: &'static str, frame: Frame) -> Result<(FrameReader, FrameReader), 
 fn put_vote_request(mut head: FrameWriter, request: &VoteRequest<TypeConfig>) -> FrameWriter {
     put_vote(&mut head, &request.vote);
     put_id(&mut head, request.last_log_id.as_ref().map(entry_id));
-    head.put_u8(u8::from(request.leadership_transfer));
+    head.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     head
 }
 
 fn read_vote_request(head: &mut FrameReader) -> Result<VoteRequest<TypeConfig>, Malformed> {
     let mut request = VoteRequest::new(read_vote(head)?, read_log_id(head)?);
-    request.leadership_transfer = head.flag()?;
+    // Only a flag is sent. The replica replaces this value by the vote of its leader.
+    request.leadership_transfer_from = head.flag()?.then_some(request.vote);
     Ok(request)
 }
 

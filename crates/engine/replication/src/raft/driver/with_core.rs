@@ -19,7 +19,8 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Driver, End, parking};
-use crate::raft::inbox::{Core, Input};
+use crate::raft::core_handle::CoreHandle;
+use crate::raft::inbox::{Core, Input, Purged};
 use crate::raft::proposal::{Submitted, Undecided};
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Command, Raft, TypeConfig};
@@ -35,7 +36,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct WithCore<'a> {
     driver: &'a mut Driver,
-    raft: &'a Raft,
+    raft: &'a CoreHandle,
     calls: FuturesUnordered<BoxFuture<'a, Done>>,
     /// The number of [`Core`]s that are in use.
     users: usize,
@@ -67,7 +68,7 @@ enum Done {
 }
 
 impl<'a> WithCore<'a> {
-    pub(super) fn new(driver: &'a mut Driver, raft: &'a Raft) -> Self {
+    pub(super) fn new(driver: &'a mut Driver, raft: &'a CoreHandle) -> Self {
         let (view, stays_until) = (driver.view.get(), driver.timer.now() + LINGER);
         let (calls, mut hold) = (FuturesUnordered::new(), Hold::Nothing);
         if view.is_leader && !view.peers.is_empty() {
@@ -133,6 +134,7 @@ impl<'a> WithCore<'a> {
         match (input, self.hold) {
             (Input::Released(_), _) => {}
             (Input::Retire, _) => self.driver.supervisor.retire(),
+            (Input::Purge(_, reply), _) => drop(reply.send(Purged::NeedsCore)),
             (Input::Heartbeat, _) => raft.trigger().heartbeat().await?,
             (input @ (Input::Core(_) | Input::Campaign), Hold::ForParking(_)) => {
                 self.held.push_back(input);

@@ -32,8 +32,14 @@ fn quiet(start: Instant) -> (ElectionTimer, Instant) {
 
 /// Returns the times, in milliseconds, at which a replica campaigns while its role stays the same.
 fn campaigns(mut timer: ElectionTimer, role: &Role, start: Instant, seed: u64) -> Vec<u64> {
-    let looks = (0..60).map(|number| number * 50);
-    looks.filter(|ms| timer.check(role, after(start, *ms), seed) == Action::Campaign).collect()
+    let mut times = Vec::new();
+    for ms in (0..3_000).step_by(50) {
+        if let Action::Campaign(_) = timer.check(role, after(start, ms), seed) {
+            timer.begin_campaign(IDLE.term, after(start, ms), seed);
+            times.push(ms);
+        }
+    }
+    times
 }
 
 #[tokio::test]
@@ -200,4 +206,31 @@ async fn the_word_of_an_older_leader_does_not_hold_for_the_next() {
     let next = Role::Follower { leader: OTHERS[0], term: Term::new(5), idle: None, rank: Some(0) };
     assert_eq!(timer.check(&next, late, 0), Action::Nothing, "the new leader became known just now");
     assert_eq!(campaigns(timer, &next, late, 7).first(), Some(&900));
+}
+
+#[tokio::test]
+async fn a_campaign_stays_due_until_it_begins_and_is_open_until_a_leader_makes_contact() {
+    let start = Instant::now();
+    let mut timer = ElectionTimer::default();
+    timer.append_accepted(ME, IDLE.term, start);
+    for overdue_ms in [0, 100] {
+        let Action::Campaign(due) = timer.check(&follows(0), after(start, 900 + overdue_ms), 0) else { unreachable!() };
+        assert_eq!((due.leader, due.overdue, due.was_idle), (Some(ME), Duration::from_millis(overdue_ms), false));
+    }
+    let began = after(start, 1_000);
+    timer.begin_campaign(IDLE.term, began, 0);
+    assert!(timer.open_campaign(after(began, 100)).is_some());
+    assert!(timer.open_campaign(began + CAMPAIGN_TIMEOUT).is_none());
+    timer.append_accepted(ME, IDLE.term, after(began, 50));
+    assert!(timer.open_campaign(after(began, 100)).is_none());
+}
+
+#[tokio::test]
+async fn a_leader_without_a_lease_makes_way_only_if_its_next_heartbeats_fail_too() {
+    let start = Instant::now();
+    let mut timer = ElectionTimer::default();
+    assert!(timer.defends_leadership(start));
+    assert!(!timer.defends_leadership(start + DEFENCE));
+    timer.check(&leads(None), start + DEFENCE, 0);
+    assert!(timer.defends_leadership(start + 5 * DEFENCE), "a majority has answered in between");
 }

@@ -11,7 +11,7 @@ use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, timeout_at};
 
-use super::client::{APPEND_TIMEOUT, Appended, ReplicaClient, Rpc, reply, stream_result, unexpected};
+use super::client::{APPEND_TIMEOUT, Appended, ReplicaClient, Rpc, reply, unexpected};
 use crate::peer::{Answer, Frame, PeerError, Peers};
 use crate::raft::config::{COMMIT_LINGER, IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX};
 use crate::raft::joined::{self, EXPANDED_ENTRY_BYTES};
@@ -160,7 +160,7 @@ where
             self.in_flight_bytes -= oldest.bytes;
             self.oldest_since = self.peers.clock().instant();
             let result = match reply(answer)? {
-                Reply::Append(response) => stream_result(response, oldest.prev, oldest.last)?,
+                Reply::Append(response) => self.client.append_result(response, oldest.prev, oldest.last)?,
                 Reply::NeedsState => {
                     self.state_due = Some(oldest.vote);
                     let reason = "the replica needed the state that includes joined entries";

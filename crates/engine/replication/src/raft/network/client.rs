@@ -17,23 +17,25 @@ use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::appends::Appends;
-use super::probe::{Search, VotersLogs};
+use super::common_entries::CommonEntries;
 use crate::peer::{Answer, Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::config::HEARTBEAT_MS;
 use crate::raft::damage::placeholder_in;
+use crate::raft::inherited::Inherited;
 use crate::raft::power_loss::{LogEnd, VotersLoss};
 use crate::raft::raft_groups::WeakRaftGroups;
 use crate::raft::state_transfer::saved_state;
 use crate::raft::types::{LogId, Snapshot, TypeConfig, Vote, log_id};
 use crate::raft::view::View;
-use crate::raft::wire::{self, Reply, Request, SnapshotPart};
+use crate::raft::wire::{self, AppendResponse, Reply, Request, SnapshotPart};
 use crate::runtime::blocking;
 
 /// The timeout of an append. A disk may be slow; a hanging peer is noticed by its silence long before.
@@ -49,7 +51,7 @@ const LINK_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKOFF_MS: [u64; 5] = [10, 20, 50, 100, 200];
 
 pub(super) type Rpc = RPCError<TypeConfig>;
-pub(super) type Appended = Result<StreamAppendResult<TypeConfig>, Rpc>;
+pub(super) type Appended = Result<AppendResult<TypeConfig>, Rpc>;
 type Responses<'s> = Pin<Box<dyn Stream<Item = Appended> + Send + 's>>;
 type Opening<'s> = Pin<Box<dyn Future<Output = Result<Responses<'s>, Rpc>> + Send + 's>>;
 
@@ -60,13 +62,34 @@ pub(crate) struct GroupNetwork {
     key: LogKey,
     catch_up: CatchUp,
     groups: WeakRaftGroups,
-    voters_logs: VotersLogs,
+    common: CommonEntries,
     pub(crate) voters_loss: VotersLoss,
+    core: OfCore,
+}
+
+/// What the clients of a core know about it.
+#[derive(Clone, Default)]
+struct OfCore {
+    inherited: Inherited,
+    stopped: CancellationToken,
 }
 
 impl GroupNetwork {
     pub(super) fn new(peers: Option<Peers>, key: LogKey, catch_up: CatchUp, groups: WeakRaftGroups) -> Self {
-        Self { peers, key, catch_up, groups, voters_logs: VotersLogs::default(), voters_loss: VotersLoss::default() }
+        Self {
+            peers,
+            key,
+            catch_up,
+            groups,
+            common: CommonEntries::default(),
+            voters_loss: VotersLoss::default(),
+            core: OfCore::default(),
+        }
+    }
+
+    /// Returns the network of one core. Its appends end when `stopped` is cancelled.
+    pub(in crate::raft) fn for_core(self, inherited: Inherited, stopped: CancellationToken) -> Self {
+        Self { core: OfCore { inherited, stopped }, ..self }
     }
 
     /// Asks another replica for the end of its log.
@@ -95,12 +118,7 @@ impl GroupNetwork {
 
     /// Spares a resumed core most of its search for the entries that the peers have.
     pub(in crate::raft) fn note_matched(&self, view: &View) {
-        self.voters_logs.replace(
-            view.peers
-                .iter()
-                .filter_map(|peer| Some((peer.node, (view.term().get(), log_id(peer.matched?)))))
-                .collect(),
-        );
+        self.common.replace(view.peers.iter().filter_map(|peer| Some((peer.node, peer.matched?))).collect());
     }
 
     /// Sets whether the node's timer visits the replica.
@@ -112,7 +130,6 @@ impl GroupNetwork {
 
     fn client(&self, target: u64, lane: Lane) -> ReplicaClient {
         let (peers, target, progress) = (self.peers.clone(), NodeId::new(target), Progress::new(self.catch_up.clone()));
-        let search = Search::new(self.voters_logs.clone(), target);
         let (voters_loss, groups) = (self.voters_loss.clone(), self.groups.clone());
         ReplicaClient {
             peers,
@@ -120,7 +137,8 @@ impl GroupNetwork {
             target,
             lane,
             progress,
-            search,
+            common: self.common.clone(),
+            core: self.core.clone(),
             voters_loss,
             groups,
             uncommitted_pauses: 0,
@@ -148,7 +166,8 @@ pub(crate) struct ReplicaClient {
     /// The lane of its appends.
     lane: Lane,
     progress: Progress,
-    search: Search,
+    common: CommonEntries,
+    core: OfCore,
     voters_loss: VotersLoss,
     pub(super) groups: WeakRaftGroups,
     /// How often in a row the replica has lacked a damaged entry that is not known to be committed.
@@ -197,8 +216,24 @@ impl ReplicaClient {
     pub(super) async fn heartbeat(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Appended {
         let prev = request.prev_log_id;
         match self.call(Lane::Urgent, Timing::Soon, &Request::Append(request), within).await? {
-            Reply::Append(response) => stream_result(response, prev, prev),
+            Reply::Append(response) => self.append_result(response, prev, prev),
             _ => Err(unexpected()),
+        }
+    }
+
+    /// Converts the answer to an append of the entries after `prev`, up to and including `last`.
+    pub(super) fn append_result(&self, response: AppendResponse, prev: Option<LogId>, last: Option<LogId>) -> Appended {
+        // The answer to a heartbeat does not guide the search.
+        let common = if self.lane == Lane::Bulk { self.common.take(self.target) } else { None };
+        match response {
+            AppendResponse::Success => Ok(Ok(last)),
+            AppendResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
+            AppendResponse::Conflict => {
+                // No entry before the first one can conflict.
+                let prev = prev.ok_or_else(unexpected)?;
+                let hint = common.map(|id| ConflictHint::new(vec![self.core.inherited.mark(log_id(id))]));
+                Ok(Err(AppendError::Conflict { log_id: prev, hint }))
+            }
         }
     }
 }
@@ -215,33 +250,19 @@ pub(super) fn reply(answer: Result<Frame, PeerError>) -> Result<Reply, Rpc> {
     let frame = answer.map_err(unreachable)?;
     match wire::decode_reply(frame).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))? {
         // The core reports commits to every follower, whether it has readers or not.
-        Reply::AppendedForReaders => Ok(Reply::Append(AppendEntriesResponse::Success)),
+        Reply::AppendedForReaders => Ok(Reply::Append(AppendResponse::Success)),
         other => Ok(other),
     }
-}
-
-pub(super) fn stream_result(
-    response: AppendEntriesResponse<TypeConfig>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> Appended {
-    if response == AppendEntriesResponse::Conflict && prev.is_none() {
-        // No entry before the first one can conflict, and openraft would panic.
-        return Err(unexpected());
-    }
-    Ok(response.into_stream_result(prev, last))
 }
 
 impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     type SnapshotData = Bytes;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    async fn append_entries(&mut self, request: AppendEntriesRequest<TypeConfig>, option: RPCOption) -> Appended {
+        let prev = request.prev_log_id;
+        let last = request.last_log_id();
         match self.call(self.lane, Timing::Now, &Request::Append(request), option.soft_ttl()).await? {
-            Reply::Append(response) => Ok(response),
+            Reply::Append(response) => self.append_result(response, prev, last),
             _ => Err(unexpected()),
         }
     }
@@ -251,16 +272,14 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let only = |answer| Box::pin(futures_util::stream::iter([Ok(answer)])) as Responses<'s>;
-        Box::pin(async move {
+        let stopped = self.core.stopped.clone();
+        let opening = async move {
             // openraft backs off inside this stream, so it has to be polled before anything may fail.
-            let Some(mut first) = input.next().await else {
+            let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures_util::stream::empty()) as Responses<'s>);
             };
             if self.lane == Lane::Urgent {
                 return self.heartbeat(first, option.soft_ttl()).await.map(only);
-            }
-            if let Some(matching) = self.search.shorten(&mut first) {
-                return Ok(only(Ok(Some(matching))));
             }
             let peers = self.peers().map_err(unreachable)?.clone();
             peers.wait_until_up(self.target, LINK_TIMEOUT).await;
@@ -271,6 +290,11 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             let input = input.take_while(|request| std::future::ready(placeholder_in(&request.entries).is_none()));
             let appends = Appends::new(self, peers, input, first);
             Ok(Box::pin(futures_util::stream::unfold(appends, Appends::next)) as Responses<'s>)
+        };
+        Box::pin(async move {
+            let opened = stopped.run_until_cancelled(opening).await;
+            let responses = opened.unwrap_or_else(|| Err(unreachable(PeerError::Stopped)))?;
+            Ok(Box::pin(responses.take_until(stopped.cancelled_owned())) as Responses<'s>)
         })
     }
 
@@ -285,7 +309,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                 Ok(response)
             }
             Reply::Vote(response) => {
-                self.search.note_vote(&request, &response);
+                self.common.note_vote(self.target, &request, &response);
                 Ok(response)
             }
             _ => Err(unexpected()),
@@ -298,7 +322,12 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
         // The default implementation would grant the pre-vote without a request.
-        match self.call(Lane::Urgent, Timing::Now, &Request::PreVote(request), option.soft_ttl()).await? {
+        let reply = self.call(Lane::Urgent, Timing::Now, &Request::PreVote(request), option.soft_ttl()).await;
+        let is_granted = matches!(&reply, Ok(Reply::Vote(response)) if response.vote_granted);
+        if !is_granted && let Some(group) = self.groups.upgrade().and_then(|groups| groups.get(self.key)) {
+            group.timer.lock().campaign_refused();
+        }
+        match reply? {
             Reply::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_storage::{Boundary, LogError};
-use highwater_types::LogIndex;
+use highwater_types::{EntryId, LogIndex};
 
 use super::{Replica, ReplicaError};
-use crate::raft::inbox::Input;
+use crate::raft::inbox::{Input, Purged};
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::log_id;
+use crate::raft::types::entry_id;
 use crate::runtime::blocking;
 
 /// The time that a shutdown waits for the tasks of the replica.
@@ -27,36 +27,34 @@ impl Replica {
     pub fn trim(&self, boundary: Boundary) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
             let id = boundary.id;
-            let core = self.core().await?;
-            let set = core.with_state_machine(move |machine| {
-                let written = machine.set_boundary(boundary);
-                Box::pin(async move {
-                    match written {
-                        Some(written) => written.await.map(|()| true),
-                        None => Ok(false),
-                    }
-                })
-            });
-            let is_set =
-                set.await.map_err(|fatal| self.raft_error(&fatal))?.map_err(|reason| self.checkpoint_error(reason))?;
-            if !is_set {
-                return Ok(());
+            let _only_trim = self.0.trims.acquire().await;
+            let inbox = &self.raft_group().inbox;
+            let set = inbox.with_machine(move |machine| machine.set_boundary(boundary)).await;
+            let Some(written) = set.map_err(|stopped| self.raft_error(&stopped))? else { return Ok(()) };
+            written.await.map_err(|reason| self.checkpoint_error(reason))?;
+            match inbox.ask(|reply| Input::Purge(id, reply)).await.map_err(|stopped| self.raft_error(&stopped))? {
+                Purged::Done(done) => done.map_err(|reason| ReplicaError::Log { group: self.0.group.clone(), reason }),
+                Purged::NeedsCore => self.purge_with_core(id).await,
             }
-            core.trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
-            // A core that was started with this boundary finds nothing new in the snapshot, and would not purge.
-            core.trigger().purge_log(id.index.get()).await.map_err(|fatal| self.raft_error(&fatal))?;
-            let is_trimmed = core
-                .wait(Some(TRIM_TIMEOUT))
-                .metrics(|metrics| metrics.purged >= Some(log_id(id)), "the log is cut at the retention boundary")
-                .await;
-            is_trimmed.map_err(|_| ReplicaError::NotTrimmed { group: self.0.group.clone(), boundary: id })?;
-            let log = self.raft_group().log.clone();
-            if log.state().purged >= Some(id) {
-                return Ok(());
-            }
-            // The disk was full when openraft purged the log, and openraft does not retry.
-            self.on_log(move || log.purge_through(id)).await
         })
+    }
+
+    async fn purge_with_core(&self, id: EntryId) -> Result<(), ReplicaError> {
+        let core = self.core().await?;
+        core.trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
+        // A core that was started with this boundary finds nothing new in the snapshot, and would not purge.
+        core.trigger().purge_log(id.index.get()).await.map_err(|fatal| self.raft_error(&fatal))?;
+        let is_trimmed = core
+            .wait(Some(TRIM_TIMEOUT))
+            .metrics(|metrics| metrics.purged.as_ref().map(entry_id) >= Some(id), "the log is cut at the boundary")
+            .await;
+        is_trimmed.map_err(|_| ReplicaError::NotTrimmed { group: self.0.group.clone(), boundary: id })?;
+        let log = self.raft_group().log.clone();
+        if log.state().purged >= Some(id) {
+            return Ok(());
+        }
+        // The disk was full when openraft purged the log, and openraft does not retry.
+        self.on_log(move || log.purge_through(id)).await
     }
 
     /// Does the periodic work: seals old segments, prepares the next one, and writes a checkpoint if it has news.

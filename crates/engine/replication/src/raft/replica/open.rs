@@ -74,10 +74,10 @@ impl Replica {
         let store = store.of_candidate(node, peers.voters_loss.clone()).stopped_by(stop.clone());
 
         let recovery = Recovery::of(&log, network.voting().clone());
-        let core = RunningCore::start((&group, node), peers.clone(), store.clone(), machine, false)
+        let core = RunningCore::start((&group, node), peers.clone(), store.clone(), machine, None)
             .await
             .map_err(raft_failed)?;
-        let (inbox, view) = (Inbox::default(), SharedView::new(&core.raft, clock.clone()));
+        let (inbox, view) = (Inbox::default(), SharedView::new(&core, clock.clone()));
 
         let timer = Arc::new(ReplicaTimer::new(key, view.clone(), recovery.clone(), clock.clone()));
         let (failure_marks, failure) = watch::channel(None);
@@ -109,6 +109,7 @@ impl Replica {
             failure,
             writes_paused: watch::Sender::new(false),
             membership_changes: Semaphore::new(1),
+            trims: Semaphore::new(1),
             stop,
             tasks,
         }));

@@ -9,7 +9,7 @@ use std::task::Context;
 use highwater_storage::{NewEntry, OnDurable};
 use highwater_types::{EntryId, LogIndex, NodeId};
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
 use super::Role;
 use crate::raft::checkpoint;
@@ -18,6 +18,7 @@ use crate::raft::inbox::{AppendReply, Input};
 use crate::raft::log_store::to_log_entry;
 use crate::raft::read_barrier::ReadBarrierError;
 use crate::raft::types::{Command, LogId, RaftEntry, TypeConfig, Vote, entry_id};
+use crate::raft::wire::AppendResponse;
 
 pub(super) struct Follower {
     vote: Vote,
@@ -57,10 +58,12 @@ impl Follower {
         let named = append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id).map_or(0, |id| id.index);
         for entry in append.entries {
             if entry.log_id.index > self.last.index.get() {
+                debug_assert_eq!(entry.log_id.index, self.last.index.next().get(), "the leader has left out an entry");
                 self.last = entry_id(&entry.log_id);
                 self.entries.push(to_log_entry(entry).0);
             }
         }
+        assert!(named <= self.last.index.get(), "entry {named} would be acknowledged, but is not in the log");
         let committed = append.leader_commit.map_or(0, |id| id.index).min(named);
         self.committed = self.committed.max(LogIndex::new(committed));
         if named <= self.released.load(Ordering::Acquire) {
@@ -103,9 +106,18 @@ impl Role for Follower {
         }
         Ok(self.committed)
     }
+
+    fn assert_invariants(&self, driver: &Driver) {
+        assert_eq!(driver.store.log().state().last, Some(self.last), "something else has written the log");
+        assert_eq!(self.last.term.get(), self.vote.leader_id.term, "the log ends in another term");
+        assert!(self.entries.is_empty(), "entries were acknowledged without being written");
+        assert!(self.committed <= self.last.index, "an entry beyond the log is committed");
+        assert!(self.released.load(Ordering::Acquire) <= self.last.index.get(), "an entry beyond the log is released");
+        assert!(driver.undecided.is_empty(), "a follower has undecided proposals");
+    }
 }
 
 fn acknowledge(reply: AppendReply) {
     // The link may be gone.
-    let _ = reply.send(AppendEntriesResponse::Success);
+    let _ = reply.send(AppendResponse::Success);
 }

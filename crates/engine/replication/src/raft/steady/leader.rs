@@ -74,6 +74,15 @@ impl Leader {
         values.clone().filter(|value| values.clone().filter(|other| other >= value).count() >= needed).max()?
     }
 
+    /// Counts the copies of an entry without [`Self::of_majority`], in order to check it.
+    fn is_on_majority(&self, id: EntryId) -> bool {
+        let voters = self.pipelines.iter().filter(|pipeline| pipeline.is_voter);
+        let on_peers = voters.clone().filter(|pipeline| pipeline.peer.matched >= Some(id)).count();
+        let copies = on_peers + usize::from(self.released >= id);
+        // The planted bug has to reach the clients, because it tests the checker of their history.
+        2 * copies > voters.count() + 1 || is_planted(Bug::MinorityCommits)
+    }
+
     fn quorum_at(&self, now: Instant) -> Option<Instant> {
         self.of_majority(now, |pipeline| pipeline.peer.heard_at)
     }
@@ -118,6 +127,9 @@ impl Leader {
     fn commit(&mut self, now: Instant) {
         let acknowledged = self.of_majority(self.released, |pipeline| pipeline.peer.matched);
         if let Some(acknowledged) = acknowledged.filter(|acknowledged| *acknowledged > self.at.committed) {
+            assert!(acknowledged <= self.at.last, "entry {acknowledged} is acknowledged, but was not written");
+            assert_eq!(acknowledged.term, self.at.last.term, "only entries of the own term are committed by counting");
+            debug_assert!(self.is_on_majority(acknowledged), "entry {acknowledged} is committed without a majority");
             if self.at.committed < self.urgent && !self.pipelines.is_empty() {
                 self.announce_at.get_or_insert(now + self.linger);
             }
@@ -207,6 +219,22 @@ impl Role for Leader {
 
     fn needs_core(&self) -> bool {
         self.pipelines.iter().any(Pipeline::needs_core)
+    }
+
+    fn may_purge(&self, id: EntryId) -> bool {
+        !self.pipelines.iter().any(|pipeline| pipeline.is_about_to_send(id))
+    }
+
+    fn assert_invariants(&self, driver: &Driver) {
+        assert_eq!(driver.store.log().state().last, Some(self.at.last), "something else has written the log");
+        assert!(self.released <= self.at.last && self.at.committed <= self.at.last, "a position is beyond the log");
+        assert!(self.proposals.is_empty(), "a proposal is neither appended nor refused");
+        if self.at.committed < self.at.last {
+            let newest = driver.undecided.back().map(|proposal| proposal.id);
+            assert_eq!(newest, Some(self.at.last), "the proposer of an uncommitted entry was answered");
+        }
+        assert!(self.reads.iter().is_sorted_by_key(|read| read.number), "read barriers are out of order");
+        self.pipelines.iter().for_each(|pipeline| pipeline.assert_invariants(&self.at));
     }
 
     fn leave(&mut self, driver: &mut Driver) {

@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_storage::{JOINED_ENTRIES_MAX, LogKey};
 use highwater_types::EntryId;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
 use crate::peer::{Answer, Frame, Timing};
@@ -24,7 +24,7 @@ use crate::raft::log_store::LogStore;
 use crate::raft::network::ReplicaClient;
 use crate::raft::types::{RaftEntry, Vote, entry_id, log_id};
 use crate::raft::view::PeerView;
-use crate::raft::wire::{self, Reply, Request};
+use crate::raft::wire::{self, AppendResponse, Reply, Request};
 
 /// An answered append that is younger than this replaces a heartbeat.
 const RECENT: Duration = Duration::from_millis(100);
@@ -145,6 +145,25 @@ impl Pipeline {
             && self.in_flight.iter().map(|(_, sent)| sent.bytes).sum::<usize>() < IN_FLIGHT_BYTES_MAX
     }
 
+    /// Returns whether the peer takes appends, and this entry has not been sent to it yet.
+    pub(super) fn is_about_to_send(&self, id: EntryId) -> bool {
+        self.state == State::Sending && self.sent < id
+    }
+
+    pub(super) fn assert_invariants(&self, at: &Position) {
+        let node = self.peer.node;
+        assert!(self.peer.matched <= Some(self.sent), "node {node} has acknowledged more than it was sent");
+        assert!(self.sent <= at.last, "node {node} was sent more than the log has");
+        assert!(self.told <= Some(at.committed), "node {node} was told of a commit that has not happened");
+        assert!(self.confirmed_reads <= at.reads, "node {node} has confirmed a read that has not begun");
+        assert!(self.in_flight.len() <= IN_FLIGHT_MAX, "too many appends are in flight to node {node}");
+        assert!(
+            self.in_flight.iter().is_sorted_by_key(|(_, sent)| sent.last),
+            "appends to node {node} are out of order"
+        );
+        assert!(self.state != State::Interrupted || self.in_flight.is_empty(), "an append follows a failed one");
+    }
+
     pub(super) fn heartbeat_is_due(&mut self, now: Instant) {
         self.is_heartbeat_due |= self.state != State::Sending || self.peer.heard_at.is_none_or(|at| now >= at + RECENT);
     }
@@ -229,13 +248,11 @@ impl Pipeline {
             return;
         }
         match reply {
-            Reply::Append(AppendEntriesResponse::Success) | Reply::AppendedForReaders => {
+            Reply::Append(AppendResponse::Success) | Reply::AppendedForReaders => {
                 self.peer.caught_up_at = self.peer.caught_up_at.max(sent.catches_up.then_some(sent.at));
                 (self.peer.matched, self.state) = (self.peer.matched.max(Some(sent.last)), State::Sending);
             }
-            Reply::Append(AppendEntriesResponse::Conflict) => {
-                (self.peer.matched, self.state) = (None, State::NeedsCore)
-            }
+            Reply::Append(AppendResponse::Conflict) => (self.peer.matched, self.state) = (None, State::NeedsCore),
             // A higher vote, above all. The core gets the same answer, and steps down.
             _ => return self.state = State::NeedsCore,
         }

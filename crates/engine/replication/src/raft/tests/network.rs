@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt, stream};
 use highwater_types::{EntryId, NodeId};
 use openraft::errors::RPCError;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
 use tokio::time::timeout;
 
 use super::replica::{address, connect};
@@ -19,7 +19,7 @@ use crate::peer::{Frame, MemoryNetwork, Peers, RaftRequests};
 use crate::raft::PeerNetwork;
 use crate::raft::network::ReplicaClient;
 use crate::raft::types::{TypeConfig, Vote, log_id};
-use crate::raft::wire::{self, Reply};
+use crate::raft::wire::{self, AppendResponse, Reply};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -38,7 +38,7 @@ impl RaftRequests for Script {
 }
 
 /// Returns a network, its two nodes, and a client of the first one for a replica on the second one.
-async fn way_to(replies: Vec<AppendEntriesResponse<TypeConfig>>) -> (MemoryNetwork, [Peers; 2], ReplicaClient) {
+async fn way_to(replies: Vec<AppendResponse>) -> (MemoryNetwork, [Peers; 2], ReplicaClient) {
     let network = MemoryNetwork::new(Clock::system());
     let [one, two] = [1, 2].map(|node| connect(&network, node, Clock::system()));
     let replies = replies.into_iter().rev().map(Reply::Append).collect();
@@ -92,7 +92,7 @@ async fn no_vote_is_counted_without_a_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_that_breaks_ends_with_an_error() {
-    let (network, peers, mut client) = way_to(vec![AppendEntriesResponse::Success; 3]).await;
+    let (network, peers, mut client) = way_to(vec![AppendResponse::Success; 3]).await;
     let taken = Arc::new(AtomicUsize::new(0));
     let mut answers = client.stream_append(counted(&taken), option()).await.unwrap();
     let mut last = None;
@@ -115,12 +115,16 @@ async fn a_stream_that_breaks_ends_with_an_error() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_ends_with_what_the_leader_must_act_on() {
     for (response, is_conflict) in
-        [(AppendEntriesResponse::Conflict, true), (AppendEntriesResponse::HigherVote(Vote::new(9, 2)), false)]
+        [(AppendResponse::Conflict, true), (AppendResponse::HigherVote(Vote::new(9, 2)), false)]
     {
         let (_network, peers, mut client) = way_to(vec![response]).await;
         let mut answers = client.stream_append(counted(&Arc::default()), option()).await.unwrap();
         let end = timeout(TIMEOUT, answers.next()).await.unwrap().unwrap().unwrap().unwrap_err();
-        assert_eq!(is_conflict, end == StreamAppendError::Conflict(log_id(EntryId::new(1, 0))), "{end}");
+        assert_eq!(
+            is_conflict,
+            end == AppendError::Conflict { log_id: log_id(EntryId::new(1, 0)), hint: None },
+            "{end}"
+        );
         assert!(answers.next().await.is_none());
         drop(answers);
         for peers in peers {

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use highwater_storage::EntryKind;
+use highwater_storage::{EntryKind, RetentionPolicy};
+use highwater_types::EntryId;
+use openraft::raft::VoteRequest;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, Member, TIMEOUT, write};
 use super::replica::Seen;
 use super::rig::{Rig, batch, hand_over};
+use crate::raft::types::{Vote, log_id};
 use crate::raft::{Proposal, ProposeError, ProposeTicket, ReadBarrierError, Replica};
 
 pub(super) async fn until(condition: impl Fn() -> bool) {
@@ -106,6 +109,62 @@ async fn a_steady_follower_takes_over() {
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resumed_leader_that_is_deposed_keeps_the_entries_that_it_inherited() {
+    let cluster = Cluster::start().await;
+    let old = settled(&cluster).await;
+    let end = write(old, 5).await;
+    cluster.until_committed(end, cluster.nodes()).await;
+    let inherited = old.log.state().last.unwrap();
+    for other in cluster.members.iter().filter(|member| member.node != old.node) {
+        cluster.network.cut(&old.address, &other.address);
+    }
+    // The same core leads, loses its blank entry, and follows.
+    let core = old.replica.core().await.unwrap();
+    let end = write(cluster.leader(&[old.node]).await, 2).await;
+    cluster.network.heal_all();
+    cluster.until_committed(end, cluster.nodes()).await;
+    assert_eq!(old.log.id_at(inherited.index).unwrap(), Some(inherited));
+    drop(core);
+    assert_eq!(old.seen.entries(), settled(&cluster).await.seen.entries());
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resuming_a_follower_gives_its_leader_no_new_lease() {
+    let cluster = Cluster::start().await;
+    let leader = settled(&cluster).await.node;
+    let follower = cluster.members.iter().find(|member| member.node != leader).unwrap();
+    follower.peers.shutdown().await;
+    let core = follower.replica.core().await.unwrap();
+    assert_eq!(follower.replica.raft_group().view.get().leader, Some(leader));
+    let request = VoteRequest::new(Vote::new(100, 9), Some(log_id(EntryId::new(99, 100))));
+    assert!(core.pre_vote(request).await.unwrap().vote_granted);
+    drop(core);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trim_needs_no_core_and_writes_no_entry() {
+    let cluster = Cluster::start().await;
+    let end = write(settled(&cluster).await, 60).await;
+    cluster.until_committed(end, cluster.nodes()).await;
+    let policy = RetentionPolicy { age_ms_max: None, bytes_max: Some(8_192) };
+    for member in &cluster.members {
+        let last = member.log.state().last;
+        let committed = *member.replica.committed().borrow();
+        let boundary = member.log.retention_boundary(&policy, member.rig.clock.now(), committed).unwrap();
+        member.replica.trim(boundary.clone()).await.unwrap();
+        assert!(member.replica.is_steady());
+        assert_eq!((member.log.state().purged, member.log.state().last), (Some(boundary.id), last));
+    }
+    // A core has to accept the purged log.
+    let leader = settled(&cluster).await;
+    drop(leader.replica.core().await.unwrap());
+    cluster.until_committed(write(leader, 1).await, cluster.nodes()).await;
+    cluster.shutdown().await;
+}
+
 #[cfg(debug_assertions)]
 #[tokio::test]
 async fn a_core_is_not_resumed_on_entries_that_wait_for_their_sync() {
@@ -119,11 +178,12 @@ async fn a_core_is_not_resumed_on_entries_that_wait_for_their_sync() {
         let mut ticket = submit(&replica).await;
         // The timeout passes as soon as no task has anything left to do.
         tokio::time::pause();
-        let early = timeout(TIMEOUT, async { (replica.core().await.is_ok(), (&mut ticket).await) }).await;
+        let early = timeout(TIMEOUT, async { replica.core().await.is_ok() }).await;
+        assert!(timeout(TIMEOUT, &mut ticket).await.is_err(), "the entry is not durable");
         tokio::time::resume();
         assert_eq!(early.is_ok(), bug.is_some(), "{early:?}");
         rig.data.flusher().start_thread().unwrap();
-        assert!(bug.is_some() || ticket.await.is_ok());
+        assert!(ticket.await.is_ok());
         replica.shutdown().await;
     }
 }

@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use highwater_types::Offset;
 use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderResponse, VoteResponse,
+    AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderResponse, VoteResponse,
 };
 
 use super::{HEARTBEAT, WireError, begin, open, read_log_id, seal};
 use crate::peer::{Frame, FrameReader, FrameWriter, Malformed};
 use crate::raft::fields::{put_id, put_vote, read_id, read_vote};
 use crate::raft::power_loss::LogEnd;
-use crate::raft::types::{TypeConfig, entry_id};
+use crate::raft::types::{TypeConfig, Vote, entry_id};
 
 /// The answer to a [`Request`](super::Request).
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
     /// 1
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(AppendResponse),
     /// 2: the answer to a vote or a pre-vote.
     Vote(VoteResponse<TypeConfig>),
     /// 3
@@ -41,6 +41,27 @@ pub(crate) enum Reply {
     NeedsState,
     /// 11: an append has succeeded at a follower that has readers, from feature level 10 on.
     AppendedForReaders,
+}
+
+/// The outcome of an append. It names no entry, because the leader knows what it has sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AppendResponse {
+    /// 0: the replica has all entries of the request. No release sends 1.
+    Success,
+    /// 2: the replica lacks the entry before them.
+    Conflict,
+    /// 3
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<TypeConfig>> for AppendResponse {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
 }
 
 pub(crate) fn encode_reply(reply: &Reply) -> Frame {
@@ -113,15 +134,11 @@ fn read_vote_response(head: &mut FrameReader) -> Result<VoteResponse<TypeConfig>
     Ok(VoteResponse { vote: read_vote(head)?, vote_granted: head.flag()?, last_log_id: read_log_id(head)? })
 }
 
-fn put_append_response(mut head: FrameWriter, response: &AppendEntriesResponse<TypeConfig>) -> FrameWriter {
+fn put_append_response(mut head: FrameWriter, response: &AppendResponse) -> FrameWriter {
     match response {
-        AppendEntriesResponse::Success => head.put_u8(0),
-        AppendEntriesResponse::PartialSuccess(last) => {
-            head.put_u8(1);
-            put_id(&mut head, last.as_ref().map(entry_id));
-        }
-        AppendEntriesResponse::Conflict => head.put_u8(2),
-        AppendEntriesResponse::HigherVote(higher) => {
+        AppendResponse::Success => head.put_u8(0),
+        AppendResponse::Conflict => head.put_u8(2),
+        AppendResponse::HigherVote(higher) => {
             head.put_u8(3);
             put_vote(&mut head, higher);
         }
@@ -129,12 +146,11 @@ fn put_append_response(mut head: FrameWriter, response: &AppendEntriesResponse<T
     head
 }
 
-fn read_append_response(head: &mut FrameReader) -> Result<AppendEntriesResponse<TypeConfig>, Malformed> {
+fn read_append_response(head: &mut FrameReader) -> Result<AppendResponse, Malformed> {
     Ok(match head.u8()? {
-        0 => AppendEntriesResponse::Success,
-        1 => AppendEntriesResponse::PartialSuccess(read_log_id(head)?),
-        2 => AppendEntriesResponse::Conflict,
-        3 => AppendEntriesResponse::HigherVote(read_vote(head)?),
+        0 => AppendResponse::Success,
+        2 => AppendResponse::Conflict,
+        3 => AppendResponse::HigherVote(read_vote(head)?),
         _ => return Err(head.malformed()),
     })
 }

@@ -5,7 +5,7 @@ use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS};
 use highwater_types::{Offset, Timestamp};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesResponse, SnapshotResponse, TransferLeaderError, VoteResponse};
+use openraft::raft::{SnapshotResponse, TransferLeaderError, VoteResponse};
 use proptest::prelude::*;
 
 use super::append::ENTRY_HEADER_BYTES;
@@ -88,7 +88,7 @@ fn the_form_is_as_it_was() {
     assert!(vote.ends_with(&format!("0102{key}00040000000000000002000000000000000000")), "{vote}");
     let admit = hex(&whole(encode_request(KEY, &Request::Admit { generation: 5, committed: EntryId::new(3, 9) })));
     assert!(admit.ends_with(&format!("0109{key}0500000003000000000000000900000000000000")), "{admit}");
-    let reply = hex(&whole(encode_reply(&Reply::Append(AppendEntriesResponse::Success))));
+    let reply = hex(&whole(encode_reply(&Reply::Append(AppendResponse::Success))));
     assert_eq!(reply, "03000000648298e7010100");
 }
 
@@ -111,7 +111,7 @@ fn requests_are_read_as_written_and_large_batches_not_copied() {
 
     for transferred in [true, false] {
         let mut request = VoteRequest::new(Vote::new(4, 2), Some(at(3, 12)));
-        request.leadership_transfer = transferred;
+        request.leadership_transfer_from = transferred.then_some(request.vote);
         let (_, got) = request_in(encode_request(KEY, &Request::PreVote(request.clone())));
         assert!(matches!(got, Request::PreVote(got) if got == request));
     }
@@ -156,10 +156,9 @@ fn a_run_is_sent_as_one_entry_and_arrives_up_to_its_end() {
 #[test]
 fn replies_are_read_as_written() {
     let replies = [
-        Reply::Append(AppendEntriesResponse::Success),
-        Reply::Append(AppendEntriesResponse::PartialSuccess(Some(at(2, 3)))),
-        Reply::Append(AppendEntriesResponse::Conflict),
-        Reply::Append(AppendEntriesResponse::HigherVote(Vote::new(7, 1))),
+        Reply::Append(AppendResponse::Success),
+        Reply::Append(AppendResponse::Conflict),
+        Reply::Append(AppendResponse::HigherVote(Vote::new(7, 1))),
         Reply::Vote(VoteResponse::new(Vote::new(7, 1), Some(at(2, 3)), true)),
         Reply::TransferLeader(Ok(())),
         Reply::VoteAfterLoss(VoteResponse::new(Vote::new(7, 1), None, true), Offset::MAX),
