@@ -330,6 +330,13 @@ async fn a_worker_ends_when_the_queue_is_empty_for_all_workers() {
     server.set_queue([]);
     let running = tokio::spawn(client.worker("t", "g").exit_when_empty(true).run(|_| async {}));
     let _work = server.next_work().await;
+    // The worker looks for its queue for half a minute, so the clock runs faster.
+    while !running.is_finished() {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_millis(50)).await;
+        tokio::time::resume();
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
     let failed = running.await.unwrap().unwrap_err();
     assert_eq!((failed.code(), failed.is_retryable()), (Some(ErrorCode::UnknownGroup), false));
 }

@@ -55,14 +55,15 @@ fn three_nodes_in_one_process_are_a_cluster() {
     let bench = fixture.json(&["bench", "produce", "--count", "2000", "--replicas", "3", "--partitions", "2"]);
     assert!(bench["records_per_s"].as_f64().unwrap() > 0.0, "{bench}");
 
-    let health = fixture.run(&["cluster", "health", "-o", "json"]);
-    let shown: Value = serde_json::from_str(health.text()).unwrap();
-    let problems = shown["problems"].as_array().unwrap();
-    assert_eq!(health.code, Some(i32::from(!problems.is_empty())), "{}", health.stderr);
-    // The disk of the machine that runs this test may be nearly full.
-    let others: Vec<_> =
-        problems.iter().filter(|problem| !problem["text"].as_str().unwrap().contains("disk")).collect();
-    assert!(others.is_empty(), "{others:?}");
+    // The benchmark has waited only for a majority of its replicas.
+    until("the cluster is healthy", || {
+        let health = fixture.run(&["cluster", "health", "-o", "json"]);
+        let shown: Value = serde_json::from_str(health.text()).unwrap();
+        let problems = shown["problems"].as_array().unwrap();
+        assert_eq!(health.code, Some(i32::from(!problems.is_empty())), "{}", health.stderr);
+        // The disk of the machine that runs this test may be nearly full.
+        problems.iter().all(|problem| problem["text"].as_str().unwrap().contains("disk"))
+    });
 
     let (data, _said) = fixture.stop();
     refused_start(data.path(), &[], 2, &["3 nodes", "--nodes 3"]);

@@ -16,7 +16,7 @@ use highwater_proto::v1::read_stream_request::Kind;
 use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 
-use super::harness::{Cluster, TIMEOUT, Wire, with_three};
+use super::harness::{Cluster, TIMEOUT, Wire, until, with_three};
 
 async fn channel(cluster: &Cluster, number: usize) -> Channel {
     let address = format!("http://{}", cluster.server(number).address());
@@ -131,42 +131,45 @@ fn the_batches_of_a_thin_clients_stream_keep_their_order_on_the_way_through_a_no
 
 #[test]
 fn any_node_describes_what_all_nodes_hold() {
+    let describe_orders = async |admin: &mut AdminServiceClient<Channel>| {
+        let describe = v1::DescribeTopicRequest { name: "orders".to_owned() };
+        admin.describe_topic(describe).await.unwrap().into_inner().topic.unwrap()
+    };
     with_three(Wire::Memory, async |cluster| {
         let topic = cluster.create_topic("orders", 3, 3).await;
         for number in 1..=3 {
             let mut admin = AdminServiceClient::new(channel(cluster, number).await);
-            let nodes = admin.describe_cluster(v1::DescribeClusterRequest {}).await.unwrap().into_inner().nodes;
-            assert_eq!(nodes.len(), 3);
-            assert!(nodes.iter().all(|node| node.version.is_some() && node.replicas == 3), "{nodes:?}");
-            assert_eq!(nodes.iter().filter_map(|node| node.leaders).sum::<u32>(), 3, "{nodes:?}");
+            // A leadership may be on its way to the preferred replica, and then no node or two report it.
+            until("the nodes report three replicas each, and three leaders in all", async || {
+                let nodes = admin.describe_cluster(v1::DescribeClusterRequest {}).await.unwrap().into_inner().nodes;
+                assert_eq!(nodes.len(), 3);
+                nodes.iter().all(|node| node.version.is_some() && node.replicas == 3)
+                    && nodes.iter().filter_map(|node| node.leaders).sum::<u32>() == 3
+            })
+            .await;
             let usage = v1::NodeUsageRequest { node: Some(3) };
             assert_eq!(admin.node_usage(usage).await.unwrap().into_inner().node, 3);
-            let describe = v1::DescribeTopicRequest { name: "orders".to_owned() };
-            let described = admin.describe_topic(describe).await.unwrap().into_inner().topic.unwrap();
-            for partition in described.partitions {
-                assert_eq!(partition.replica_status.len(), 3);
-                let in_sync = partition.replica_status.iter().filter(|status| status.in_sync == Some(true));
-                assert_eq!(in_sync.count(), 3, "{partition:?}");
-                assert!(partition.leader.is_some() && partition.log_start.is_some());
-            }
+            until("each partition has a leader and three replicas in sync", async || {
+                let partitions = describe_orders(&mut admin).await.partitions;
+                assert_eq!(partitions.len(), 3);
+                partitions.iter().all(|partition| {
+                    assert_eq!(partition.replica_status.len(), 3);
+                    let are_in_sync = partition.replica_status.iter().all(|status| status.in_sync == Some(true));
+                    are_in_sync && partition.leader.is_some() && partition.log_start.is_some()
+                })
+            })
+            .await;
         }
         let leader = cluster.leader(&topic, 0).await;
         let silent = (1..=3).find(|number| *number != leader).unwrap();
         cluster.kill(silent).await;
         let mut admin = AdminServiceClient::new(channel(cluster, leader).await);
-        let mut is_told = false;
-        for _ in 0..200 {
-            let describe = v1::DescribeTopicRequest { name: "orders".to_owned() };
-            let described = admin.describe_topic(describe).await.unwrap().into_inner().topic.unwrap();
-            let first = &described.partitions[0];
+        until("a node that does not answer is reported as such", async || {
+            let first = describe_orders(&mut admin).await.partitions.remove(0);
             let status = first.replica_status.iter().find(|status| status.node == silent as u64).unwrap();
-            is_told = status.size_bytes.is_none() && status.in_sync == Some(false);
-            if is_told {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        assert!(is_told, "a node that does not answer is reported as such");
+            status.size_bytes.is_none() && status.in_sync == Some(false)
+        })
+        .await;
     });
 }
 

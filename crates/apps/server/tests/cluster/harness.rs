@@ -281,14 +281,20 @@ impl Cluster {
         }
     }
 
-    /// Creates a topic through any node, and waits until each of its partitions has a leader that serves.
+    /// Creates a topic through any node, and waits until each of its partitions has a leader that serves, and all
+    /// replicas on running nodes have answered it. A leader serves as soon as a majority has.
     pub(crate) async fn create_topic(&self, name: &str, partitions: u32, replicas: u32) -> Arc<Topic> {
         let name = TopicName::new(name).unwrap();
         let create = CreateTopic { name, partitions, replicas, settings: Vec::new(), is_validate_only: false };
         let any = self.server(self.running()[0]);
         let topic = any.node().controller().create_topic(create).await.unwrap();
         for partition in 0..partitions {
-            self.leader(&topic, partition).await;
+            until("all running replicas follow the leader", async || {
+                let leader = self.leader(&topic, partition).await;
+                let status = self.handle(leader, &topic, partition).unwrap().replica().status();
+                status.peers.iter().all(|peer| peer.matched.is_some() || self.number_of(peer.node).is_none())
+            })
+            .await;
         }
         topic
     }
