@@ -1,4 +1,4 @@
-# `just verify` only checks and never changes files; `just fix` does. CI runs the same recipes.
+# `just verify` only checks and never changes files; `just fix` does.
 
 set shell := ["bash", "-euo", "pipefail", "-c"]
 
@@ -6,13 +6,13 @@ set shell := ["bash", "-euo", "pipefail", "-c"]
 default:
     @just --list
 
-# run all checks of CI except the long runs
+# run the checks that need only the toolchain
 verify: format-check lint test docs
 
 # format the code, and apply the automatic fixes of the linter
 fix:
     cargo fmt --all
-    cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+    cargo clippy --workspace --lib --bins --examples --benches --test '*' --fix --allow-dirty --allow-staged
 
 # generate the Rust code again after a change in proto/
 proto:
@@ -24,19 +24,34 @@ format-check:
 
 # run the linter; warnings are errors
 lint:
-    cargo clippy --locked --workspace --all-targets -- -D warnings
+    cargo clippy --locked --workspace --lib --bins --examples --benches --test '*' -- -D warnings
 
-# run all tests of the workspace
+# run the tests that need only the toolchain
 test:
     cargo test --locked --workspace
+
+# test with other projects' clients, shells and a browser; installs from PyPI, npm, Maven Central, Debian and conda-forge
+[positional-arguments]
+test-clients *FILTERS:
+    tests/run clients -- "$@"
+
+# test real nodes under kills, broken links, full disks and power losses; installs from PyPI and conda-forge; needs root
+[positional-arguments]
+test-faults *FILTERS:
+    tests/run faults -- "$@"
+
+# test containers, the Helm chart, packages and monitoring; installs from Debian, PyPI and conda-forge; needs Docker and root
+[positional-arguments]
+test-deploy *FILTERS:
+    tests/run deploy -- "$@"
 
 # build the API documentation; warnings are errors
 docs:
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps
 
-# check licences, bans, advisories and sources of the dependencies (needs cargo-deny and network access)
+# check licences, bans, advisories and sources of the dependencies; installs cargo-deny, and needs the network
 deny:
-    cargo deny check
+    "$(.ci/tool cargo-deny)" check
 
 # run one fuzz target for this many seconds: just fuzz decode_batch 60
 fuzz TARGET SECONDS="60":
@@ -48,7 +63,7 @@ fuzz-kafka SECONDS="3600":
 
 # run Kafka Connect and Kafka Streams on three nodes, and kill each; needs Java, Maven and Python
 kafka-systems:
-    cargo test --locked --workspace --test system -- --ignored --nocapture connect_and_streams
+    cargo test --locked --workspace --test clients -- --ignored --nocapture connect_and_streams
 
 # run the storage model test for a long time: random operations, with a crash at every disk operation
 crash POINTS="1000000":
@@ -60,10 +75,10 @@ compaction:
 
 # run real processes under load, inject faults from the seed, and check the history: just chaos 3600 42
 chaos SECONDS="300" SEED="7":
-    HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked --workspace --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture
+    HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked --workspace --test faults -- --ignored --exact chaos::three_nodes_at_length --nocapture
 
 # upgrade three nodes one by one under load, from each release; each OLD is a commit or the path of a binary
-upgrade *OLD="f2f1793 430fca7 8e21f5c":
+upgrade *OLD="32cb5b4 f2f1793 430fca7 8e21f5c":
     #!/usr/bin/env bash
     set -euo pipefail
     for old in {{ OLD }}; do
@@ -79,7 +94,7 @@ upgrade *OLD="f2f1793 430fca7 8e21f5c":
             fi
         fi
         echo "upgrading from $old"
-        HIGHWATER_OLD_BINARY="$(realpath "$binary")" cargo test --locked --workspace --test system upgrade -- --ignored --nocapture
+        HIGHWATER_OLD_BINARY="$(realpath "$binary")" cargo test --locked --workspace --test faults upgrade -- --ignored --nocapture
     done
 
 # run every schedule of the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
@@ -96,7 +111,7 @@ conformance SEEDS FIRST="1":
 
 # cut the power of real ext4 and XFS this many times for each way of acknowledging; needs root, loop devices and xfsprogs
 power-loss CUTS="50" SEED="1":
-    HIGHWATER_POWER_CUTS={{ CUTS }} HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test system power_loss -- --nocapture
+    HIGHWATER_POWER_CUTS={{ CUTS }} HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test faults power_loss -- --nocapture
 
 # run a dev server with its data in ./highwater-data
 dev:
@@ -113,15 +128,15 @@ release *TRIPLES="x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu":
 
 # install the files of `just release` in clean places, and run what they install; needs mmdebstrap and qemu-user-static
 release-test:
-    HIGHWATER_RELEASE="$PWD/target/packages" cargo test --locked --workspace --test system -- --include-ignored --nocapture packages
+    HIGHWATER_RELEASE="$PWD/target/packages" cargo test --locked --workspace --test deploy -- --test-threads 4 --include-ignored --nocapture packages
 
 # test three containers under faults, and the commands of deploy/README.md; needs Docker and docker-compose
 compose-test:
-    cargo test --locked --workspace --test system -- --nocapture compose
+    tests/run deploy -- compose
 
 # stop and start the pods of the Helm chart, and close it, in a Kubernetes of this machine's own; needs Docker and root
 kubernetes-test:
-    cargo test --locked --workspace --test system -- --include-ignored --nocapture deploy::pods deploy::the_chart_encrypts
+    cargo test --locked --workspace --test deploy -- --test-threads 4 --include-ignored --nocapture chart_and_alerts::pods chart_and_alerts::the_chart_encrypts
 
 # measure every table of docs/performance.md with one binary, in about an hour and a half; needs root
 performance-page BINARY:

@@ -1,4 +1,4 @@
-"""The nodes under test, which tests/tests/amqp_clients.rs starts and names in the environment."""
+"""The nodes under test, which tests/clients/amqp_clients.rs starts and names in the environment."""
 
 import json
 import os

@@ -1,28 +1,22 @@
 //! Locates the binary under test, and has Cargo bring it up to date.
 //!
-//! `cargo test --workspace` builds it before any test runs. Cargo is asked in the same terms, so it has nothing to do
-//! then. Building only the binary's package would enable other features in the dependencies, and compile most of them again.
+//! Only the tiers need this. `tests/run` builds the binary beforehand, and names it in `HIGHWATER_BINARY`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::turn;
-
 /// Returns the path of `highwater`, and builds it first if it is missing or out of date. `HIGHWATER_BINARY` overrides
-/// the path. Waits for a [turn], because the caller starts processes.
+/// the path.
 ///
 /// # Panics
 /// If the build fails.
 #[must_use]
 pub fn highwater_binary() -> PathBuf {
-    turn::wait();
+    static BINARY: LazyLock<PathBuf> =
+        LazyLock::new(|| std::env::var_os("HIGHWATER_BINARY").map_or_else(build, PathBuf::from));
     BINARY.clone()
 }
-
-/// The same path, for a caller that runs no process of it.
-pub(crate) static BINARY: LazyLock<PathBuf> =
-    LazyLock::new(|| std::env::var_os("HIGHWATER_BINARY").map_or_else(build, PathBuf::from));
 
 fn build() -> PathBuf {
     // The test binary is in `PROFILE/deps`.

@@ -81,7 +81,7 @@ fn build_image() -> String {
     let image = "highwater-test".to_owned();
     let mut build = Command::new(root().join("deploy/image"));
     // The binary under test behaves like a static one, and saves another build.
-    build.arg(&image).env("HIGHWATER_BINARY", &*crate::binary::BINARY).current_dir(root());
+    build.arg(&image).env("HIGHWATER_BINARY", crate::binary::highwater_binary()).current_dir(root());
     let built = build.output().expect("deploy/image runs");
     assert!(built.status.success(), "deploy/image: {}", String::from_utf8_lossy(&built.stderr));
     image

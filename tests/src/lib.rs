@@ -28,12 +28,13 @@ pub mod node;
 pub mod packages;
 pub mod resp;
 pub mod run;
+mod skip;
 pub mod text;
-pub mod turn;
 pub mod upgrade;
 pub mod wait;
 
 pub use dice::Dice;
 pub use node::{Failed, Node};
 pub use run::{Outcome, highwater};
+pub use skip::skip;
 pub use text::{line_start, text};

@@ -16,14 +16,12 @@ pub use root::Root;
 
 use crate::node::Node;
 use crate::run::highwater;
-use crate::turn;
 
 /// Runs a program to its end, and returns its standard output.
 ///
 /// # Errors
 /// If it cannot be started or fails; the message is the last line that it printed.
 pub fn run(command: &mut Command) -> Result<String, String> {
-    turn::wait();
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.output().map_err(|error| format!("{program}: {error}"))?;
     if output.status.success() {

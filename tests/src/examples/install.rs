@@ -47,3 +47,9 @@ pub fn installed(kit: Kit, folder: &Path) -> Result<PathBuf, String> {
     let last = |said: &[u8]| String::from_utf8_lossy(said).lines().last().unwrap_or_default().to_owned();
     if ran.status.success() { Ok(PathBuf::from(last(&ran.stdout))) } else { Err(last(&ran.stderr)) }
 }
+
+/// Returns what [`installed`] returns, or reports that the test is skipped.
+#[must_use]
+pub fn installed_or_skip(kit: Kit, folder: &str) -> Option<PathBuf> {
+    installed(kit, Path::new(folder)).inspect_err(|why| crate::skip(&format!("the kit {kit:?}"), why)).ok()
+}

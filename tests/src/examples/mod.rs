@@ -8,6 +8,6 @@ mod install;
 mod pages;
 mod program;
 
-pub use install::{Kit, installed};
+pub use install::{Kit, installed, installed_or_skip};
 pub use pages::{blocks, files};
 pub use program::Program;

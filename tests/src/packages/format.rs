@@ -3,12 +3,10 @@
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
 use super::run;
 use crate::binary::highwater_binary;
 use crate::compose::root;
-use crate::turn;
 
 /// A format in `deploy/release`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +64,9 @@ pub fn package(format: Format, build: &Path) -> Result<PathBuf, String> {
     if let Some(release) = std::env::var_os("HIGHWATER_RELEASE") {
         return Ok(format.file(Path::new(&release), ARCH));
     }
-    let folder = material(build)?;
+    // Tests of different formats run at the same time.
+    let folder = build.join("packages").join(format.names().0);
+    collect_material(&folder)?;
     let mut pack = Command::new(root().join("deploy/release/make-packages"));
     pack.arg(format!("{ARCH}-unknown-linux-gnu"));
     pack.args([folder.join("highwater"), folder.join("share"), folder.join("files")]).arg(format.names().0);
@@ -74,18 +74,11 @@ pub fn package(format: Format, build: &Path) -> Result<PathBuf, String> {
     Ok(format.file(&folder.join("files"), ARCH))
 }
 
-/// Returns a folder with what all packages are made of.
-fn material(build: &Path) -> Result<&'static Path, String> {
-    static FOLDER: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    turn::wait();
-    let folder = FOLDER.get_or_init(|| {
-        let folder = build.join("packages");
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir_all(&folder).expect("the build folder can be written");
-        run(Command::new("strip").arg("-o").args([folder.join("highwater"), highwater_binary()]))?;
-        run(Command::new(root().join("deploy/release/collect-shared-files"))
-            .args([folder.join("share"), highwater_binary()]))?;
-        Ok(folder)
-    });
-    folder.as_deref().map_err(Clone::clone)
+/// Fills a new folder with what a package is made of.
+fn collect_material(folder: &Path) -> Result<(), String> {
+    let _ = std::fs::remove_dir_all(folder);
+    std::fs::create_dir_all(folder).expect("the build folder can be written");
+    run(Command::new("strip").arg("-o").args([folder.join("highwater"), highwater_binary()]))?;
+    let mut collect = Command::new(root().join("deploy/release/collect-shared-files"));
+    run(collect.args([folder.join("share"), highwater_binary()])).map(drop)
 }

@@ -3,13 +3,11 @@
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use tempfile::TempDir;
 
 use super::run;
 use crate::node::Node;
-use crate::turn;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -72,9 +70,9 @@ impl Root {
 
 /// Downloads a system as a tar file of 140 MB, once for all tests.
 fn download(release: &str, packages: &str, build: &Path) -> Result<PathBuf, String> {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    turn::wait();
-    let _one_at_a_time = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    // Several test processes may get here at the same time.
+    let lock = std::fs::File::create(build.join("systems.lock")).expect("a file can be written");
+    lock.lock().expect("a file can be locked");
     let (file, part) = (build.join(format!("{release}.tar")), build.join("part.tar"));
     if !file.exists() {
         let include = format!("--include={packages}");

@@ -43,20 +43,24 @@ fn with_one_job() -> Fixture {
     fixture
 }
 
+/// Under `nohup`, a worker would inherit that SIGHUP is ignored. It does not inherit a handler that does nothing.
+fn let_children_receive_sighup() {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+    if u64::from_str_radix(ignored.trim(), 16).unwrap() & 1 == 1 {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let _entered = runtime.enter();
+        drop(tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap());
+    }
+}
+
 #[test]
 fn a_signal_ends_the_command_with_its_children() {
+    let_children_receive_sighup();
     let fixture = with_one_job();
     for signal in [Signal::TERM, Signal::HUP] {
         let working = Working::start(&fixture, "g");
         working.signal(signal);
-        // Under `nohup`, the worker rightly ignores SIGHUP.
-        if std::fs::read_to_string(format!("/proc/{}/status", working.worker.id())).is_ok_and(|status| {
-            let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-            signal == Signal::HUP && u64::from_str_radix(ignored.unwrap().trim(), 16).unwrap() & 1 == 1
-        }) {
-            crate::skipped("SIGHUP to 'queue work': the tests run with that signal ignored");
-            working.signal(Signal::TERM);
-        }
         assert_eq!(working.ended(), Some(0), "{signal:?}");
     }
     let attempt = ["queue", "work", "jobs", "-g", "g", "--exit-when-empty", "--", "printenv", "HIGHWATER_ATTEMPT"];

@@ -6,8 +6,8 @@ mod bench;
 mod connections;
 mod crash;
 mod data_dir;
-mod disk_full;
 mod exchanges;
+mod fixture;
 mod inputs;
 mod leases;
 mod lifecycle;
@@ -17,9 +17,8 @@ mod operating;
 mod profiles;
 mod queues;
 mod records;
+mod replay;
 mod schemas;
-mod shells;
-mod terminal;
 mod topics;
 mod transactions;
 mod unreachable;
@@ -27,114 +26,13 @@ mod usage;
 mod webhooks;
 mod windows_files;
 
-use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
 
 use highwater_tests::{Node, Outcome};
-use serde_json::Value;
-use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-/// The binary that cargo built for these tests.
-const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
-
-/// A running node, and its temporary data directory.
-struct Fixture {
-    node: Node,
-    data: TempDir,
-}
-
-impl Fixture {
-    /// Starts a node.
-    fn new() -> Self {
-        Self::with(&[])
-    }
-
-    /// Starts a node with additional arguments.
-    fn with(arguments: &[&str]) -> Self {
-        Self::on(tempfile::tempdir().unwrap(), arguments)
-    }
-
-    /// Starts a node on existing data.
-    fn on(data: TempDir, arguments: &[&str]) -> Self {
-        Self { node: Node::start_with(BINARY, data.path(), arguments), data }
-    }
-
-    /// Stops the node, which must end without an error. Returns its data directory and its standard error.
-    #[track_caller]
-    fn stop(self) -> (TempDir, String) {
-        let (status, said) = self.node.stop();
-        assert!(status.success(), "{status}: {said}");
-        (self.data, said)
-    }
-
-    /// Kills the node and starts a new process on the same data.
-    fn kill_and_restart(self) -> Self {
-        self.kill_and_restart_with(&[])
-    }
-
-    /// Does the same, with additional arguments for the new process.
-    fn kill_and_restart_with(self, arguments: &[&str]) -> Self {
-        self.node.kill();
-        Self::on(self.data, arguments)
-    }
-
-    /// Returns the address in the line of the banner that starts with `name`.
-    fn address(&self, name: &str) -> String {
-        let line = self.node.banner().iter().find_map(|line| line.trim().strip_prefix(name)).unwrap();
-        line.split_whitespace().next().unwrap().to_owned()
-    }
-
-    /// Creates a topic with one partition.
-    fn topic(&self, name: &str) {
-        self.run(&["topic", "create", name]).ok();
-    }
-
-    /// Runs a subcommand against the node.
-    fn run(&self, arguments: &[&str]) -> Outcome {
-        self.run_with(arguments, b"")
-    }
-
-    /// Runs a subcommand with `stdin` as its input.
-    fn run_with(&self, arguments: &[&str], stdin: &[u8]) -> Outcome {
-        highwater_tests::highwater(BINARY, self.node.address(), arguments, stdin)
-    }
-
-    /// Starts a subcommand against the node, with pipes for its input and its output.
-    fn spawn(&self, arguments: &[&str]) -> Child {
-        let mut command = Command::new(BINARY);
-        command.args(arguments).env("HIGHWATER_SERVER", self.node.address());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
-    }
-
-    /// Runs a subcommand that must succeed, and returns its output.
-    fn text(&self, arguments: &[&str]) -> String {
-        self.run(arguments).ok().text().to_owned()
-    }
-
-    /// Runs a subcommand that must succeed, and returns its JSON.
-    fn json(&self, arguments: &[&str]) -> Value {
-        serde_json::from_str(&self.text(&[arguments, &["-o", "json"]].concat())).unwrap()
-    }
-
-    /// Writes the lines of `input` to a topic.
-    fn produce(&self, topic: &str, input: &[u8]) {
-        self.run_with(&["produce", topic], input).ok();
-    }
-
-    /// Returns the values of all records of a topic, each with a newline.
-    fn read(&self, topic: &str) -> Vec<u8> {
-        self.run(&["consume", topic, "--exit-at-end"]).ok().stdout
-    }
-
-    /// Returns the data directory of the node.
-    fn path(&self) -> &Path {
-        self.data.path()
-    }
-}
+use self::fixture::{BINARY, Fixture, until};
 
 /// Returns the address of a port that belongs to this process, so that nobody else listens on it.
 fn silent_address() -> &'static str {
@@ -146,21 +44,6 @@ fn silent_address() -> &'static str {
         (socket, address)
     });
     address
-}
-
-/// Reports tests that cannot run here. Written directly to standard error, because the test runner captures `println`.
-fn skipped(what: &str) {
-    let _ = writeln!(std::io::stderr(), "SKIPPED: {what}");
-}
-
-/// Waits until `holds` returns `true`.
-#[track_caller]
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(Instant::now() < deadline, "not within a minute: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 /// Checks that a command failed with this exit code and a message that contains these words.

@@ -1,6 +1,6 @@
 //! The command line on a topic with transactions.
 
-use std::io::{BufRead as _, BufReader, Read as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use highwater_client::Bytes;

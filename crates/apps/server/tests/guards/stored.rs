@@ -1,15 +1,11 @@
-//! One user takes all that it can get of what lasts, and another one goes on working: replicas, groups and the disk.
-
-use std::io::Write as _;
+//! One user takes all that it can get of what lasts, and another one goes on working: replicas and groups.
 
 use futures_util::stream::{self, StreamExt};
 use highwater_amqp_wire::Method;
 use highwater_client::{CommitOffset, NewTopic, Offset, PartitionId};
-use highwater_tests::cluster::SmallDisk;
-use highwater_tests::wait::until;
 use serde_json::json;
 
-use super::harness::{GREEDY, JOBS, Node, OTHER, TOPIC, sqs};
+use super::harness::{GREEDY, JOBS, Node, OTHER, sqs};
 use crate::amqp::harness::declare;
 use crate::kafka::harness::Fixture;
 
@@ -61,39 +57,4 @@ async fn the_groups_of_one_user_leave_room_in_a_coordinator_on_another_node() {
         }
     }
     panic!("the groups of one user have more memory than their coordinator");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_topics_of_one_user_leave_disk_space_for_the_others() {
-    // Written directly to standard error, because the test runner captures `println`.
-    let skip = |why: &String| drop(writeln!(std::io::stderr(), "SKIPPED: 1 test, shares of a small disk: {why}"));
-    let Ok(disk) = SmallDisk::mount(330).inspect_err(skip) else { return };
-    let data = tempfile::tempdir_in(disk.path()).unwrap();
-    let node = Node::among(vec![Fixture::on(data, &[("data.free_bytes_min", "16MiB")]).await]).await;
-    let (admin, http) = (node.grpc(GREEDY).await.admin(), node.http(GREEDY));
-    for topic in ["team.large", "team.empty"] {
-        admin.create_topic(NewTopic::new(topic).partitions(12)).await.unwrap();
-    }
-    let (gate, value) = (node.fixture.server.node().router().disk_gate(), json!("x".repeat(900_000)));
-    // Partitions that are filled evenly all want to double their files at the same time.
-    let mut paths = (0..12).cycle().map(|partition| format!("/v1/topics/team.large/messages?partition={partition}"));
-    while http.post(&paths.next().unwrap(), &value).await.status == 201 {
-        // On a disk of a real size, a producer needs longer for the last twentieth than the node for a measurement.
-        if free_bytes(&disk) < 100 << 20 {
-            let measured = async || gate.free_bytes() <= free_bytes(&disk);
-            until("the disk is measured", measured).await;
-        }
-    }
-    let refusal = http.post("/v1/topics/team.empty/messages", "1").await.is(507).to_string();
-    assert!(refusal.contains("has used up its share of the disk"), "{refusal}");
-    node.http(OTHER).post(&format!("/v1/topics/{TOPIC}/messages"), &value).await.is(201);
-    let problems = format!("{:?}", node.admin.cluster_health().await.unwrap());
-    assert!(problems.contains("user 'greedy' has used up its share of the disk"), "{problems}");
-    admin.delete_topic("team.large").await.unwrap();
-    until("there is room", async || http.post("/v1/topics/team.empty/messages", "1").await.status == 201).await;
-}
-
-fn free_bytes(disk: &SmallDisk) -> u64 {
-    use highwater_storage::disk::Disk as _;
-    highwater_storage::disk::os::OsDisk::new().space(disk.path()).unwrap().free_bytes
 }

@@ -1,6 +1,6 @@
 //! Recorded requests of real clients, and the bytes of answers.
 //!
-//! `fixtures` contains a short session of each client with one node; `tests/tests/kafka_clients.rs` says how they are
+//! `fixtures` contains a short session of each client with one node; `tests/clients/kafka_clients.rs` says how they are
 //! recorded. Each session is replayed against a new node, which has to answer like the recorded one, as far as errors
 //! are concerned.
 

@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind};
 /// filesystem's own metadata only since this one. In older versions, success proves nothing.
 const SYNCFS_REPORTS_SINCE: (u32, u32) = (5, 17);
 
-/// The filesystems whose power `tests/tests/power_loss.rs` cuts (linux/magic.h). Others may treat `syncfs` as a hint, such
+/// The filesystems whose power `tests/faults/power_loss.rs` cuts (linux/magic.h). Others may treat `syncfs` as a hint, such
 /// as most FUSE filesystems, never receive it, such as the filesystem below a container's overlay, or skip the sync of an
 /// unchanged file that has to follow it, such as Btrfs.
 const SYNCFS_IS_SOUND_ON: [i128; 2] = [EXT4, XFS];

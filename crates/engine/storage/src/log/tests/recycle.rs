@@ -90,9 +90,8 @@ fn a_file_is_not_reused_while_a_slice_or_a_hard_link_sees_it() {
     let (dir, link) = (temporary.path().join("log"), temporary.path().join("backup"));
     let running = open(OsDisk::new(), &dir);
     fill(&running, 0..30);
-    if !lock(&running.log.inner.writer).active.as_ref().unwrap().space.overwrites_in_place {
-        return println!("SKIPPED: this filesystem does not recycle (1 test)");
-    }
+    // Only ext4 and XFS recycle files. On another filesystem, no file may be reused at all.
+    let recycles = lock(&running.log.inner.writer).active.as_ref().unwrap().space.overwrites_in_place;
     std::fs::hard_link(&running.log.inner.segments()[0].path, &link).unwrap();
     let (held, linked) = (read(&running.log), read_file(&OsDisk::new(), &link));
     purge(&running);
@@ -101,7 +100,7 @@ fn a_file_is_not_reused_while_a_slice_or_a_hard_link_sees_it() {
 
     drop(held);
     fill(&running, 60..84);
-    assert!(is_on_a_recycled_file(&running.log));
+    assert_eq!(is_on_a_recycled_file(&running.log), recycles);
     assert_eq!(read_file(&OsDisk::new(), &link), linked);
     running.log.close().unwrap();
     let reopened = open(OsDisk::new(), &dir);

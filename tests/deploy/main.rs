@@ -1,0 +1,6 @@
+//! The tier `deploy`: containers, the Helm chart, packages, a proxy and monitoring. `just test-deploy` runs it.
+
+mod chart_and_alerts;
+mod compose;
+mod ingress;
+mod packages;

@@ -1,0 +1,13 @@
+//! The tier `faults`: real nodes under kills, broken links, full disks and power losses. `just test-faults` runs it.
+
+mod calm;
+mod can_stop;
+mod chaos;
+mod cluster;
+mod deferred_sync;
+mod power_loss;
+mod queue_reports;
+mod recover;
+mod restore;
+mod upgrade;
+mod workers;

@@ -1,0 +1,4 @@
+//! The rules for the source tree and the manual.
+
+mod manual;
+mod tidy;

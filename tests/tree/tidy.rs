@@ -1,0 +1,271 @@
+//! Checks rules of the source tree that the compiler does not: dependencies between crates, module docs, file sizes,
+//! and the use of `unsafe`.
+#![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
+#![allow(clippy::disallowed_methods, reason = "these tests read the source tree")]
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// The crates of this workspace that each crate may depend on.
+const ARROWS: &[(&str, &[&str])] = &[
+    ("golden", &[]),
+    ("types", &[]),
+    ("notation", &["types"]),
+    ("net", &["types"]),
+    ("oidc", &["types", "net"]),
+    ("schemas", &["types", "notation", "runtime", "net"]),
+    ("storage", &["types"]),
+    ("bucket", &["types", "net"]),
+    ("tier", &["types", "bucket"]),
+    ("routing", &["types"]),
+    ("amqp-wire", &["routing"]),
+    ("metadata", &["types", "routing"]),
+    ("groups", &["types"]),
+    ("proto", &[]),
+    ("client", &["types", "proto"]),
+    ("runtime", &["types"]),
+    ("replication", &["types", "runtime", "net", "storage", "proto"]),
+    (
+        "broker",
+        &[
+            "types",
+            "notation",
+            "runtime",
+            "net",
+            "storage",
+            "bucket",
+            "tier",
+            "metadata",
+            "groups",
+            "proto",
+            "replication",
+        ],
+    ),
+    (
+        "service",
+        &["types", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"],
+    ),
+    (
+        "server",
+        &[
+            "types", "notation", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "schemas",
+            "service",
+        ],
+    ),
+    (
+        "cli",
+        &[
+            "types", "notation", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "service",
+            "server", "schemas", "client",
+        ],
+    ),
+];
+
+/// The crates that a synchronous crate must not depend on.
+const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-util", "tonic", "openraft"];
+const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", "groups"];
+
+/// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
+const OF_FRONTS: &[&str] =
+    &["types", "notation", "runtime", "net", "routing", "amqp-wire", "definitions", "schemas", "proto", "service"];
+
+/// The only file that may contain `unsafe`.
+const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";
+
+/// The maximum number of lines in a file, without its test module.
+const FILE_LINES_MAX: usize = 500;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are a member of the workspace").to_owned()
+}
+
+/// Returns every source file of the tree that is not generated, by its path from the root.
+fn sources() -> BTreeMap<String, String> {
+    let mut found = BTreeMap::new();
+    let mut folders: Vec<PathBuf> = ["crates", "tests", "fuzz"].iter().map(|name| root().join(name)).collect();
+    while let Some(folder) = folders.pop() {
+        let Ok(entries) = std::fs::read_dir(&folder) else { continue };
+        for entry in entries {
+            let path = entry.expect("a readable folder").path();
+            if path.is_dir() && !path.ends_with("target") && !path.ends_with("proto/generated") {
+                folders.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                let name = path.strip_prefix(root()).expect("below the root").to_string_lossy().into_owned();
+                found.insert(name, std::fs::read_to_string(&path).expect("source code is text"));
+            }
+        }
+    }
+    assert!(found.len() > 20, "the source tree was not found: {} files below {}", found.len(), root().display());
+    found
+}
+
+/// Returns the names in one table of a manifest, such as `dependencies`.
+fn table(manifest: &str, name: &str) -> Vec<String> {
+    let head = format!("[{name}]");
+    let lines = manifest.lines().skip_while(|line| line.trim() != head).skip(1);
+    lines
+        .take_while(|line| !line.starts_with('['))
+        .filter_map(|line| line.split(['.', '=', ' ']).next())
+        .filter(|name| !name.is_empty() && !name.starts_with('#'))
+        .map(str::to_owned)
+        .collect()
+}
+
+fn manifests() -> Vec<(String, String)> {
+    let inside =
+        |folder: PathBuf| std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    inside(root().join("crates"))
+        .flat_map(inside)
+        // This crate names every dependency, and uses none.
+        .filter(|folder| !folder.ends_with("test-features"))
+        .map(|folder| {
+            let text = std::fs::read_to_string(folder.join("Cargo.toml")).expect("every crate has a manifest");
+            (folder.file_name().expect("a name").to_string_lossy().into_owned(), text)
+        })
+        .collect()
+}
+
+#[test]
+fn crates_use_only_what_the_arrows_allow() {
+    for (name, manifest) in manifests() {
+        let arrows = |of: &str| ARROWS.iter().find(|(from, _)| *from == of).map(|(_, to)| *to);
+        let allowed = arrows(&name).unwrap_or(OF_FRONTS);
+        for used in table(&manifest, "dependencies") {
+            let Some(used) = used.strip_prefix("highwater-") else { continue };
+            assert!(
+                allowed.contains(&used) || (name == "server" && arrows(used).is_none()),
+                "the crate {name} must not use {used}; see docs/internals/architecture.md"
+            );
+        }
+    }
+}
+
+#[test]
+fn crates_that_must_not_wait_have_no_async_dependency() {
+    for (name, manifest) in manifests() {
+        for used in table(&manifest, "dependencies") {
+            let is_fine = !SYNC.contains(&name.as_str()) || !ASYNC_CRATES.contains(&used.as_str());
+            assert!(is_fine, "the crate {name} is synchronous and must not use {used}");
+        }
+    }
+}
+
+#[test]
+fn only_the_replication_names_openraft() {
+    let uses_it = |manifest: &str| table(manifest, "dependencies").iter().any(|used| used == "openraft");
+    let users: Vec<_> =
+        manifests().into_iter().filter(|(_, manifest)| uses_it(manifest)).map(|(name, _)| name).collect();
+    assert_eq!(users, ["replication"], "openraft may change with each release, so one crate adapts to it");
+}
+
+/// Returns the files of the service that have one of these texts, without comments, spaces and tests.
+fn in_service(texts: &[&str]) -> Vec<String> {
+    let has_one = |source: &str| {
+        let lines =
+            source.lines().take_while(|line| *line != "mod tests {").filter(|line| !line.trim().starts_with("//"));
+        let code = lines.flat_map(str::split_whitespace).collect::<String>().replace("topology().queues()", "");
+        texts.iter().any(|text| code.contains(text))
+    };
+    let found = sources().into_iter().filter(|(name, text)| !name.contains("tests") && has_one(text));
+    found.filter_map(|(name, _)| Some(name.strip_prefix("crates/api/service/src/")?.to_owned())).collect()
+}
+
+#[test]
+fn only_the_queue_interface_has_the_handle_of_the_engine() {
+    let users = in_service(&["handle.queues()", "partition.queues()", ").queues()", "QueueHandle", "LeaseTable"]);
+    assert!(
+        !users.is_empty() && users.iter().all(|name| name.starts_with("queues/")),
+        "use LocalQueue or Worker: {users:?}"
+    );
+    assert_eq!(in_service(&["Command::Acquire"]), ["queues/local/take.rs"], "there is one way to lease");
+}
+
+#[test]
+fn the_service_has_no_names_of_amazon_or_rabbitmq() {
+    let users =
+        in_service(&["arn:aws", "AWS.", "InvalidParameter", "VisibilityTimeout", "rabbit", "\"basic.", "\"x-stream"]);
+    assert!(users.is_empty(), "these belong into a front: {users:?}");
+}
+
+#[test]
+fn no_code_below_the_fronts_names_redis() {
+    let is_below =
+        |name: &str| ["api", "base", "engine", "logic"].iter().any(|it| name.starts_with(&format!("crates/{it}/")));
+    let found = sources().into_iter().filter(|(name, text)| {
+        is_below(name) && text.to_lowercase().split(|it: char| !it.is_alphabetic()).any(|word| word == "redis")
+    });
+    assert_eq!(found.map(|(name, _)| name).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn the_reader_of_manifests_sees_dependencies() {
+    let manifest =
+        "[lints]\nworkspace = true\n\n[dependencies]\nbytes.workspace = true\na-b = { path = \"x\" }\n\n[dev]\nx = 1\n";
+    assert_eq!(table(manifest, "dependencies"), ["bytes", "a-b"]);
+    assert!(table(manifest, "build-dependencies").is_empty());
+}
+
+#[test]
+fn every_module_says_what_it_owns() {
+    let silent: Vec<String> = sources()
+        .into_iter()
+        .filter(|(_, text)| {
+            let first = text.lines().find(|line| !line.is_empty() && !line.starts_with("#!["));
+            !first.is_some_and(|line| line.starts_with("//!"))
+        })
+        .map(|(name, _)| name)
+        .collect();
+    assert!(silent.is_empty(), "these files do not start with a //! comment: {silent:#?}");
+}
+
+#[test]
+fn no_file_is_long() {
+    let mut long = Vec::new();
+    for (name, text) in sources() {
+        if name.contains("tests") {
+            continue;
+        }
+        let lines = text.lines().position(|line| line == "#[cfg(test)]").unwrap_or_else(|| text.lines().count());
+        if lines > FILE_LINES_MAX {
+            long.push(format!("{name}: {lines} lines"));
+        }
+    }
+    assert!(long.is_empty(), "the limit is {FILE_LINES_MAX} lines per file without tests: {long:#?}");
+}
+
+#[test]
+fn unsafe_stands_in_one_file() {
+    for (name, text) in sources() {
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let has_unsafe = code.into_iter().any(|line| {
+            let words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            !line.contains('"') && words.into_iter().any(|word| word == "unsafe")
+        });
+        assert!(!has_unsafe || name == UNSAFE_FILE, "{name} contains `unsafe`; only {UNSAFE_FILE} may");
+    }
+}
+
+#[test]
+fn nothing_names_the_machine_it_was_written_on() {
+    // Written in two parts, so that this file does not match.
+    let homes = [["/ho", "me/"].concat(), ["/ro", "ot/"].concat(), ["/Us", "ers/"].concat(), ["/wo", "rk/"].concat()];
+    for (name, text) in sources() {
+        for home in &homes {
+            assert!(!text.contains(home.as_str()), "{name} contains a path of a specific machine: {home}");
+        }
+    }
+}
+
+#[test]
+fn the_service_restarts_for_as_long_as_its_comment_says() {
+    let unit = std::fs::read_to_string(root().join("deploy/highwater.service")).expect("the unit of systemd");
+    let value = |key: &str| {
+        let line = unit.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+        line.unwrap_or_else(|| panic!("the unit has no {key}"))
+    };
+    let seconds = |key: &str| value(key).trim_end_matches('s').parse::<u32>().expect("a number of seconds");
+    let starts: u32 = value("StartLimitBurst").parse().expect("a number");
+    let restarts_for_seconds = starts * seconds("RestartSec");
+    assert!((600..=660).contains(&restarts_for_seconds), "a little more than ten minutes: {restarts_for_seconds} s");
+    assert_eq!(value("StartLimitIntervalSec"), "1h", "longer than all these restarts take together");
+}
