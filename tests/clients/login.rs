@@ -153,6 +153,13 @@ async fn a_setting_makes_the_first_user() {
     until("the setting that came too late is named", async || cluster.log(1).contains("root is ignored")).await;
 }
 
+/// Returns a JVM for a short run, which the optimizing compiler would only slow down.
+fn java() -> Command {
+    let mut java = Command::new("java");
+    java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    java
+}
+
 /// Runs a program that has to succeed.
 fn run(command: &mut Command, variables: &[(&str, &str)], cluster: &Cluster) {
     let ran = command.arg(cluster.kafka_addresses()).envs(variables.iter().copied()).output().expect("it starts");
@@ -197,8 +204,7 @@ async fn kafkas_clients_log_in_over_tls_by_each_mechanism() {
         match kafka_clients::installed(Tool::Java, tools) {
             Ok(jars) => {
                 let classes = format!("{}/*", jars.display());
-                let mut java = Command::new("java");
-                run(java.args(["-cp", &classes]).arg(scripts.join("java/Login.java")), &variables, &cluster);
+                run(java().args(["-cp", &classes]).arg(scripts.join("java/Login.java")), &variables, &cluster);
                 let login = format!(
                     "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={ca}\n\
                      sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=org.apache.kafka.common.security.scram.\
@@ -206,7 +212,7 @@ async fn kafkas_clients_log_in_over_tls_by_each_mechanism() {
                 );
                 let file = certificates.file("login.properties");
                 std::fs::write(&file, login).expect("a file can be written");
-                let mut tool = Command::new("java");
+                let mut tool = java();
                 tool.args(["-cp", &classes, "org.apache.kafka.tools.TopicCommand", "--list", "--command-config"]);
                 run(tool.arg(file).arg("--bootstrap-server"), &[], &cluster);
             }

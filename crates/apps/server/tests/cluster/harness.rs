@@ -281,13 +281,16 @@ impl Cluster {
         }
     }
 
-    /// Creates a topic through any node, and waits until each of its partitions has a leader that serves, and all
-    /// replicas on running nodes have answered it. A leader serves as soon as a majority has.
+    /// Creates a topic through any node. Waits until all running nodes know it, and their replicas follow a leader that
+    /// serves. The creation itself, like a leader, waits only for a majority.
     pub(crate) async fn create_topic(&self, name: &str, partitions: u32, replicas: u32) -> Arc<Topic> {
         let name = TopicName::new(name).unwrap();
         let create = CreateTopic { name, partitions, replicas, settings: Vec::new(), is_validate_only: false };
         let any = self.server(self.running()[0]);
         let topic = any.node().controller().create_topic(create).await.unwrap();
+        for number in self.running() {
+            self.until_image(number, "the node knows the topic", |image| image.topic(&topic.name).is_some()).await;
+        }
         for partition in 0..partitions {
             until("all running replicas follow the leader", async || {
                 let leader = self.leader(&topic, partition).await;
