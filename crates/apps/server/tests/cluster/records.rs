@@ -111,10 +111,14 @@ impl Cluster {
         let folder = self.data_dir(number).join("logs").join(key.to_string());
         let disk = OsDisk::new();
         let mut entries = Vec::new();
-        for file in inspect::log_files(&disk, &folder).unwrap().segments.into_iter().filter(|file| file.facts.is_some())
-        {
+        for file in inspect::log_files(&disk, &folder).unwrap().segments {
+            let Some(facts) = file.facts else { continue };
             for frame in inspect::segment(&disk, &file.path).unwrap() {
                 let frame = frame.unwrap();
+                // A truncation leaves its entries in the file. After an orderly stop, the manifest has the true end.
+                if frame.position >= facts.end.position {
+                    break;
+                }
                 let Ok(header) = frame.header else { continue };
                 entries.push((header.id.term.get(), header.id.index.get(), header.kind, frame.payload));
             }
@@ -130,11 +134,19 @@ impl Cluster {
         self.stop_all().await;
         let first = self.entries_on_disk(numbers[0], topic, partition);
         assert!(!first.is_empty());
+        let ids =
+            |entries: &[(u64, u64, EntryKind, Bytes)]| Vec::from_iter(entries.iter().map(|entry| (entry.0, entry.1)));
         for number in &numbers[1..] {
             let other = self.entries_on_disk(*number, topic, partition);
             // A node that stopped first may lack the entry of the leader that was elected because of that.
             let common = first.len().min(other.len());
-            assert!(first[..common] == other[..common], "nodes {} and {number} differ", numbers[0]);
+            assert!(
+                first[..common] == other[..common],
+                "nodes {} and {number} differ: {:?}, {:?}",
+                numbers[0],
+                ids(&first),
+                ids(&other)
+            );
             let data = |entries: &[(u64, u64, EntryKind, Bytes)]| {
                 entries.iter().filter(|entry| entry.2 == EntryKind::Data).count()
             };
