@@ -97,6 +97,10 @@ fn nodes_that_stop_one_after_the_other_lose_nothing_and_each_new_replica_gets_th
         new.start_all().await;
         for partition in 0..3 {
             assert_eq!(new.append(&state, partition, b"3").await.get(), 12);
+            until("all replicas are open", async || {
+                (1..=3).all(|number| new.handle(number, &state, partition).is_some())
+            })
+            .await;
             new.until_caught_up(&state, partition).await;
             assert!((1..=3).all(|number| new.handle(number, &state, partition).unwrap().record_count() == 3));
         }

@@ -138,15 +138,12 @@ impl Cluster {
             |entries: &[(u64, u64, EntryKind, Bytes)]| Vec::from_iter(entries.iter().map(|entry| (entry.0, entry.1)));
         for number in &numbers[1..] {
             let other = self.entries_on_disk(*number, topic, partition);
-            // A node that stopped first may lack the entry of the leader that was elected because of that.
-            let common = first.len().min(other.len());
-            assert!(
-                first[..common] == other[..common],
-                "nodes {} and {number} differ: {:?}, {:?}",
-                numbers[0],
-                ids(&first),
-                ids(&other)
-            );
+            // A node that stopped first may lack the entry of the leader that was elected because of that. Retention may
+            // have deleted a first segment without records, which a truncation has sealed.
+            let start = first[0].1.max(other[0].1);
+            let [one, two] = [&first, &other].map(|entries| entries.iter().skip_while(|entry| entry.1 < start));
+            let agree = one.zip(two).all(|(one, two)| one == two);
+            assert!(agree, "nodes {} and {number} differ: {:?}, {:?}", numbers[0], ids(&first), ids(&other));
             let data = |entries: &[(u64, u64, EntryKind, Bytes)]| {
                 entries.iter().filter(|entry| entry.2 == EntryKind::Data).count()
             };
