@@ -13,6 +13,7 @@ use highwater_proto::v1::produce_response::Result as Answer;
 use highwater_proto::v1::produce_service_client::ProduceServiceClient;
 use highwater_proto::v1::read_service_client::ReadServiceClient;
 use highwater_proto::v1::read_stream_request::Kind;
+use highwater_tests::wait::Deadline;
 use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 
@@ -164,12 +165,15 @@ fn any_node_describes_what_all_nodes_hold() {
         let silent = (1..=3).find(|number| *number != leader).unwrap();
         cluster.kill(silent).await;
         let mut admin = AdminServiceClient::new(channel(cluster, leader).await);
-        until("a node that does not answer is reported as such", async || {
+        let deadline = Deadline::after(Duration::from_secs(10));
+        loop {
             let first = describe_orders(&mut admin).await.partitions.remove(0);
             let status = first.replica_status.iter().find(|status| status.node == silent as u64).unwrap();
-            status.size_bytes.is_none() && status.in_sync == Some(false)
-        })
-        .await;
+            if status.size_bytes.is_none() && status.in_sync == Some(false) {
+                break;
+            }
+            deadline.retry("a node that does not answer is not reported as such").await;
+        }
     });
 }
 
