@@ -79,7 +79,7 @@ async fn three_nodes_at_length() {
 /// Checks the history of a run that was aborted: `HIGHWATER_HISTORY` names the file; an incomplete last line must be
 /// removed first.
 #[test]
-#[ignore = "needs an existing history"]
+#[ignore = "needs the history of an earlier run, in the file that HIGHWATER_HISTORY names"]
 fn a_history_is_judged_again() {
     let path = std::env::var("HIGHWATER_HISTORY").expect("HIGHWATER_HISTORY names the file");
     let report = judge(&recorder::read(Path::new(&path)), &Counts::new());

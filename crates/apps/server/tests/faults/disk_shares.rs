@@ -14,11 +14,13 @@ async fn the_topics_of_one_user_leave_disk_space_for_the_others() {
     let Ok(disk) = SmallDisk::mount(330).inspect_err(|why| skip("a small disk", why)) else { return };
     let data = tempfile::tempdir_in(disk.path()).unwrap();
     let node = Node::among(vec![Fixture::on(data, &[("data.free_bytes_min", "16MiB")]).await]).await;
-    let (admin, http) = (node.grpc(GREEDY).await.admin(), node.http(GREEDY));
+    let admin = node.grpc(GREEDY).await.admin();
+    let http = node.http(GREEDY);
     for topic in ["team.large", "team.empty"] {
         admin.create_topic(NewTopic::new(topic).partitions(12)).await.unwrap();
     }
-    let (gate, value) = (node.fixture.server.node().router().disk_gate(), json!("x".repeat(900_000)));
+    let gate = node.fixture.server.node().router().disk_gate();
+    let value = json!("x".repeat(900_000));
     // Partitions that are filled evenly all want to double their files at the same time.
     let mut paths = (0..12).cycle().map(|partition| format!("/v1/topics/team.large/messages?partition={partition}"));
     while http.post(&paths.next().unwrap(), &value).await.status == 201 {

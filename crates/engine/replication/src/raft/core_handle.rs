@@ -12,8 +12,8 @@ use super::inherited::Inherited;
 use super::types::{Raft, Snapshot, TypeConfig, Vote};
 use super::wire::AppendResponse;
 
-/// A handle to a core. Its methods hide those of [`Raft`] that must not be called directly. They fail if the core has stopped, and
-/// the error is a text.
+/// A handle to a core. Its methods hide those of [`Raft`] that must not be called directly. They fail if the core has
+/// stopped, and the error is a text.
 #[derive(Clone)]
 pub(super) struct CoreHandle {
     raft: Raft,

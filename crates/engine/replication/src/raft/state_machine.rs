@@ -201,6 +201,11 @@ impl StateMachine {
         self.at.applied
     }
 
+    /// Returns the index of the next entry to apply.
+    pub(super) fn next_index(&self) -> u64 {
+        self.at.applied.map_or(0, |id| id.index.next().get())
+    }
+
     /// Applies committed entries, and publishes the high watermark.
     pub(super) fn apply_all(&mut self, entries: impl Iterator<Item = io::Result<RaftEntry>>) -> io::Result<()> {
         for entry in entries {

@@ -7,8 +7,8 @@
 //! Invariant: an entry of the current term is committed and applied here. So a leader may commit by counting, and the
 //! log of a follower is a prefix of its leader's.
 //!
-//! What would lose data is asserted in every build. The other invariants are checked after each step in builds with debug
-//! assertions, such as that of the simulation.
+//! Every build asserts the positions that are acknowledged, committed, applied and purged. Builds with debug assertions,
+//! such as that of the simulation, also recount each majority and check the other invariants after each step.
 
 mod follower;
 mod leader;
@@ -143,14 +143,15 @@ fn take_inputs(role: &mut dyn Role, driver: &mut Driver, machine: &mut StateMach
 
 /// Applies some of the committed entries, and answers their proposers. Returns whether none is left.
 fn apply(driver: &mut Driver, machine: &mut StateMachine, committed: LogIndex) -> Result<bool, End> {
-    let (next, end) = (machine.applied().map_or(0, |id| id.index.next().get()), committed.next().get());
+    let next = machine.next_index();
+    let end = committed.next().get();
     if next >= end {
         return Ok(true);
     }
     let below = end.min(next + APPLY_ENTRIES_MAX as u64);
     machine.apply_all(driver.store.to_apply(next, below)).map_err(End::failed)?;
     let applied = machine.applied();
-    assert_eq!(applied.map(|id| id.index.next().get()), Some(below), "other entries were applied than committed");
+    assert_eq!(machine.next_index(), below, "other entries were applied than committed");
     driver.view.update(|view| (view.committed, view.applied) = (applied, applied));
     while let Some(proposal) = driver.undecided.pop_front_if(|proposal| Some(proposal.id) <= applied) {
         // Another leader may have replaced the entry of an earlier term.

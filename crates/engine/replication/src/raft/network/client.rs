@@ -31,7 +31,7 @@ use crate::raft::config::HEARTBEAT_MS;
 use crate::raft::damage::placeholder_in;
 use crate::raft::inherited::Inherited;
 use crate::raft::power_loss::{LogEnd, VotersLoss};
-use crate::raft::raft_groups::WeakRaftGroups;
+use crate::raft::raft_groups::{SharedGroup, WeakRaftGroups};
 use crate::raft::state_transfer::saved_state;
 use crate::raft::types::{LogId, Snapshot, TypeConfig, Vote, log_id};
 use crate::raft::view::View;
@@ -169,7 +169,7 @@ pub(crate) struct ReplicaClient {
     common: CommonEntries,
     core: OfCore,
     voters_loss: VotersLoss,
-    pub(super) groups: WeakRaftGroups,
+    groups: WeakRaftGroups,
     /// How often in a row the replica has lacked a damaged entry that is not known to be committed.
     pub(super) uncommitted_pauses: u32,
 }
@@ -177,6 +177,11 @@ pub(crate) struct ReplicaClient {
 impl ReplicaClient {
     fn peers(&self) -> Result<&Peers, PeerError> {
         self.peers.as_ref().ok_or(PeerError::UnknownNode { node: self.target })
+    }
+
+    /// Returns this node's part of the Raft group, unless its replica has stopped.
+    pub(super) fn own_group(&self) -> Option<SharedGroup> {
+        self.groups.upgrade()?.get(self.key)
     }
 
     /// Sends a request and waits for its reply.
@@ -324,7 +329,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         // The default implementation would grant the pre-vote without a request.
         let reply = self.call(Lane::Urgent, Timing::Now, &Request::PreVote(request), option.soft_ttl()).await;
         let is_granted = matches!(&reply, Ok(Reply::Vote(response)) if response.vote_granted);
-        if !is_granted && let Some(group) = self.groups.upgrade().and_then(|groups| groups.get(self.key)) {
+        if !is_granted && let Some(group) = self.own_group() {
             group.timer.lock().campaign_refused();
         }
         match reply? {
@@ -368,7 +373,7 @@ impl ReplicaClient {
     /// Sends the state of this replica's checkpoint, which the other replica needs before it takes joined entries.
     pub(super) async fn send_state(&self, vote: Vote) -> Result<(), Rpc> {
         let failed = |reason: String| RPCError::Unreachable(Unreachable::from_string(reason));
-        let log = self.groups.upgrade().and_then(|groups| groups.get(self.key)).map(|group| group.log.clone());
+        let log = self.own_group().map(|group| group.log.clone());
         let log = log.ok_or_else(|| failed("this replica is not running".to_owned()))?;
         let state = blocking(move || saved_state(&log)).await.map_err(|error| failed(error.to_string()))?;
         let state = state.map_err(|reason| {

@@ -31,7 +31,7 @@ impl ReplicaClient {
 
     /// Only committed entries are repaired, so a leader that cannot commit this one makes way for another leader.
     async fn give_up_unless_committed(&mut self, entry: EntryId) {
-        let Some(group) = self.groups.upgrade().and_then(|groups| groups.get(self.key)) else { return };
+        let Some(group) = self.own_group() else { return };
         // The requests of a leader name no commit from before its start.
         let is_committed = group.view.read(|view| view.committed.max(view.applied) >= Some(entry));
         self.uncommitted_pauses = if is_committed { 0 } else { self.uncommitted_pauses + 1 };

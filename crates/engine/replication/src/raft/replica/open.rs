@@ -77,7 +77,8 @@ impl Replica {
         let core = RunningCore::start((&group, node), peers.clone(), store.clone(), machine, None)
             .await
             .map_err(raft_failed)?;
-        let (inbox, view) = (Inbox::default(), SharedView::new(&core, clock.clone()));
+        let inbox = Inbox::default();
+        let view = SharedView::new(&core, clock.clone());
 
         let timer = Arc::new(ReplicaTimer::new(key, view.clone(), recovery.clone(), clock.clone()));
         let (failure_marks, failure) = watch::channel(None);

@@ -33,7 +33,7 @@ impl LentMachine {
 
     /// Applies the entries before index `below` that were left out.
     pub(super) async fn apply_left_out(&mut self, below: u64) -> io::Result<()> {
-        let next = self.applied().map_or(0, |id| id.index.next().get());
+        let next = self.next_index();
         let Some(store) = &self.store else { return Ok(()) };
         if next >= below {
             return Ok(());
