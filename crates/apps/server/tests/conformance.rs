@@ -24,6 +24,7 @@ mod random;
 mod spans;
 mod sqs_queues;
 mod streams;
+mod transfers;
 
 /// Makes a test of each promise, with the sizes of its clusters, for each front.
 macro_rules! table {

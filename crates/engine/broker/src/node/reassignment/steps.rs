@@ -35,7 +35,7 @@ pub(super) enum Action {
     MatchMembers,
 }
 
-/// The results of earlier checks, for the Raft groups that this node leads.
+/// The results of the previous check.
 #[derive(Debug, Default)]
 pub(super) struct History(BTreeMap<TopicPartition, Observation>);
 
@@ -50,7 +50,7 @@ impl History {
 struct Observation {
     term: Term,
     generation: u32,
-    /// Set if the assignment changed while this node was the leader: then an operator is waiting.
+    /// Set if the assignment changed while this node was or became the leader: then an operator is waiting.
     is_requested: bool,
     /// The node that should lead, and since when.
     better: Option<(NodeId, Instant)>,
@@ -78,14 +78,19 @@ pub(super) fn find_steps(
     }
     for (partition, replica) in groups {
         let led = replica.current_leadership();
-        let assignment = image.assignment(partition).filter(|_| led.is_leader && led.serves_writes);
-        let Some(assignment) = assignment else { continue };
+        let Some(assignment) = image.assignment(partition) else { continue };
+        let before = history.0.get(&partition).copied();
+        if !led.is_leader || !led.serves_writes {
+            // A new leader has to notice a request that was made between its election and its first check.
+            let generation = before.filter(|_| led.is_leader).map_or(assignment.generation, |before| before.generation);
+            observed.insert(partition, Observation { term: led.term, generation, is_requested: false, better: None });
+            continue;
+        }
         let status = replica.status();
         let action = membership_action(assignment, &status).or_else(|| {
             let better =
                 executor.better_partition_leader(image, partition.topic, assignment, &status, &BTreeSet::new());
             let now = executor.clock.instant();
-            let before = history.0.get(&partition).copied();
             let observation = Observation::next(before, led.term, assignment.generation, better, now);
             observed.insert(partition, observation);
             let is_urgent = observation.is_requested || !may_stay_leader(executor, image, partition.topic, assignment);
@@ -124,8 +129,9 @@ fn may_stay_leader(
 
 impl Observation {
     fn next(before: Option<Self>, term: Term, generation: u32, better: Option<NodeId>, now: Instant) -> Self {
+        let has_changed = before.is_some_and(|before| before.generation != generation);
         let before = before.filter(|before| before.term == term);
-        let is_requested = before.is_some_and(|before| before.is_requested || before.generation != generation);
+        let is_requested = has_changed || before.is_some_and(|before| before.is_requested);
         let since = before.and_then(|before| before.better).filter(|(node, _)| Some(*node) == better);
         let better = better.map(|node| since.unwrap_or((node, now)));
         // Once the right node leads, the next change of leaders is not an operator's request.
