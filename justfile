@@ -30,6 +30,10 @@ lint:
 test:
     cargo test --locked --workspace
 
+# run the same tests with as many seeds and crash points as CI does; installs nothing
+test-thorough:
+    HIGHWATER_THOROUGH=1 cargo test --locked --workspace
+
 # test with other projects' clients, shells and a browser; installs from PyPI, npm, Maven Central, Debian and conda-forge
 [positional-arguments]
 test-clients *FILTERS:

@@ -2,13 +2,14 @@
 //! those cannot be installed, their tests print SKIPPED.
 
 use std::path::Path;
+use std::time::Duration;
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::kafka_clients::{Tool, installed};
 use highwater_tests::run::{Outcome, highwater};
 use highwater_tests::skip;
-use highwater_tests::wait::until;
+use highwater_tests::wait::Deadline;
 
 use crate::sqs_clients::run_pytest;
 
@@ -39,8 +40,10 @@ fn lines(numbers: std::ops::Range<u32>) -> String {
 
 /// Waits until the output of a command has a text.
 async fn until_shown(cluster: &Cluster, command: &str, text: &str) {
-    until(&format!("'{command}' shows {text:?}"), async || with_input(cluster, command, "").text().contains(text))
-        .await;
+    let deadline = Deadline::after(Duration::from_secs(60));
+    while !with_input(cluster, command, "").text().contains(text) {
+        deadline.retry(format_args!("'{command}' does not show {text:?}")).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -22,9 +22,12 @@ PORT_BLOCKS = range(14_000, 15_600, 20)
 def until(what: str, condition: Callable[[], Any], seconds: float = SECONDS_MAX) -> Any:
     """Wait until a function returns a true value, and return that."""
     deadline = time.monotonic() + seconds
+    pause = 0.02
     while not (value := condition()):
         assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(0.02)
+        time.sleep(pause)
+        # Most conditions start a process. Without a back-off, they take the CPU from what they wait for.
+        pause = min(1.5 * pause, 0.25)
     return value
 
 

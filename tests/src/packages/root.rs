@@ -7,6 +7,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::run;
+use crate::compose::root;
 use crate::node::Node;
 
 /// See the module's documentation.
@@ -20,8 +21,7 @@ impl Root {
     /// # Errors
     /// If this machine cannot create one: that takes root, `mmdebstrap` and Debian's packages.
     pub fn new(build: &Path) -> Result<Self, String> {
-        let release = run(Command::new("sh").args(["-c", ". /etc/os-release && echo $VERSION_CODENAME"]))?;
-        Self::of(release.trim(), "passwd", build)
+        Self::unpack(&[], build)
     }
 
     /// Does the same as [`Root::new`], for another release of Debian, and with these packages besides the essential ones.
@@ -29,10 +29,15 @@ impl Root {
     /// # Errors
     /// Like [`Root::new`].
     pub fn of(release: &str, packages: &str, build: &Path) -> Result<Self, String> {
-        let system = download(release, packages, build)?;
+        Self::unpack(&[release, packages], build)
+    }
+
+    /// Unpacks the system that `install-debian` downloads with these arguments.
+    fn unpack(arguments: &[&str], build: &Path) -> Result<Self, String> {
+        let system = run(Command::new(root().join("tests/deploy/install-debian")).arg(build).args(arguments))?;
         run(Command::new("unshare").args(["--mount", "true"]))?;
         let folder = tempfile::tempdir_in(build).map_err(|error| error.to_string())?;
-        run(Command::new("tar").arg("-xf").arg(system).arg("-C").arg(folder.path()))?;
+        run(Command::new("tar").arg("-xf").arg(system.trim_end()).arg("-C").arg(folder.path()))?;
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/packages/inside");
         symlink(script, folder.path().join("inside")).map_err(|error| error.to_string())?;
         Ok(Self(folder))
@@ -66,19 +71,4 @@ impl Root {
         assert!(unit.contains("\nUser=highwater\n"), "the unit runs as another user than this test");
         Node::start_server(&self.program().to_string_lossy(), Path::new(data), &["--config", config])
     }
-}
-
-/// Downloads a system as a tar file of 140 MB, once for all tests.
-fn download(release: &str, packages: &str, build: &Path) -> Result<PathBuf, String> {
-    // Several test processes may get here at the same time.
-    let lock = std::fs::File::create(build.join("systems.lock")).expect("a file can be written");
-    lock.lock().expect("a file can be locked");
-    let (file, part) = (build.join(format!("{release}.tar")), build.join("part.tar"));
-    if !file.exists() {
-        let include = format!("--include={packages}");
-        let options = ["--quiet", "--mode=root", "--variant=essential", &include, release];
-        run(Command::new("mmdebstrap").args(options).arg(&part))?;
-        std::fs::rename(&part, &file).map_err(|error| error.to_string())?;
-    }
-    Ok(file)
 }

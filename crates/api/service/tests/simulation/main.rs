@@ -1,7 +1,7 @@
 //! Tests of real nodes on simulated machines: one seed, one thread, virtual time. See `docs/internals/simulation.md`.
 //!
 //! `HIGHWATER_SEEDS=N` runs N seeds, starting with `HIGHWATER_FIRST_SEED`; `HIGHWATER_SEED=N` runs one and prints its
-//! trace.
+//! trace. `HIGHWATER_THOROUGH=1` runs as many as CI does.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 #![allow(
     clippy::cast_possible_truncation,
@@ -74,7 +74,7 @@ fn assert_same_runs(plan: Plan, seeds: std::ops::RangeInclusive<u64>) {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    assert_same_runs(ONE, 1..=2);
+    assert_same_runs(ONE, 1..=share_of(2));
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_node_alone() {
     sweep("a node alone", ONE, 20);
 }
 
-/// Enough seeds for every class of faults to happen; `just simulate` runs more.
+/// In CI, these are enough seeds for every class of faults to happen; `just simulate` runs more.
 #[test]
 fn three_nodes() {
     sweep("three nodes", THREE, 20);
@@ -213,10 +213,15 @@ fn a_standby_keeps_the_ends_of_jobs_through_faults() {
     run_seeds(THREE, mirror::failed_over::<true>, 2);
 }
 
-/// Returns `count` seeds, or those that the environment names.
+/// Returns how many of a schedule's seeds to run: all in CI, and otherwise one of every four.
+fn share_of(count: u64) -> u64 {
+    if number("HIGHWATER_THOROUGH") == Some(1) { count } else { count.div_ceil(4) }
+}
+
+/// Returns the share of `count` seeds, or those that the environment names.
 fn seeds(count: u64) -> std::ops::Range<u64> {
     let first = number("HIGHWATER_SEED").or(number("HIGHWATER_FIRST_SEED")).unwrap_or(1);
-    first..first + if shows() { 1 } else { number("HIGHWATER_SEEDS").unwrap_or(count) }
+    first..first + if shows() { 1 } else { number("HIGHWATER_SEEDS").unwrap_or(share_of(count)) }
 }
 
 fn run_seeds(plan: Plan, schedule: fn(&mut World), count: u64) {

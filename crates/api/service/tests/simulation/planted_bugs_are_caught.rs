@@ -156,7 +156,7 @@ fn directed(bug: Bug, schedule: fn(&mut World), invariants: &[&str]) {
 }
 
 fn directed_on(plan: Plan, bug: Bug, schedule: fn(&mut World), invariants: &[&str]) {
-    for seed in 1..=3 {
+    for seed in 1..=share_of(3) {
         let clean = run_life(seed, Plan { shows: shows(), ..plan }, schedule);
         assert!(clean.violations.is_empty(), "seed {seed}, without the bug: {:#?}", clean.violations);
         let report = run_life(seed, Plan { bug: Some(bug), shows: shows(), ..plan }, schedule);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client::{Client, Record};
+use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::position::{At, Start};
@@ -177,6 +178,13 @@ fn any_node_describes_what_all_nodes_hold() {
     });
 }
 
+/// Waits until the first partition has a leader, and that has stored several more batches.
+async fn until_more_is_stored(cluster: &Cluster, topic: &Topic) {
+    let stored = async || cluster.handle(cluster.leader(topic, 0).await, topic, 0).unwrap().record_count();
+    let before = stored().await;
+    until("more records are stored", async || stored().await >= before + 1_000).await;
+}
+
 #[test]
 fn our_producer_goes_on_when_leaders_are_killed_and_every_record_is_there_once_in_order() {
     with_three(Wire::Memory, async |cluster| {
@@ -203,11 +211,10 @@ fn our_producer_goes_on_when_leaders_are_killed_and_every_record_is_there_once_i
             offsets
         });
         for _ in 0..3 {
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            until_more_is_stored(cluster, &topic).await;
             let leader = cluster.leader(&topic, 0).await;
             cluster.kill(leader).await;
-            cluster.leader(&topic, 0).await;
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            until_more_is_stored(cluster, &topic).await;
             cluster.start_one(leader).await.unwrap();
         }
         stop.send(()).unwrap();

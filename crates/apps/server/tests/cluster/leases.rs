@@ -82,6 +82,7 @@ fn busy_workers_lose_no_lease_while_the_leadership_moves() {
                 MessageOutcome::Ack
             }
         }));
+        let mut terms = Vec::new();
         for round in 1..=6 {
             let batch = json!({"messages": vec![json!({"value": 1}); 200]});
             http(cluster, 1).post("/v1/topics/orders/batch", batch).await.is(201);
@@ -89,11 +90,12 @@ fn busy_workers_lose_no_lease_while_the_leadership_moves() {
             client.admin().transfer_leader("orders", PartitionId::new(0), node(next as u64)).await.unwrap();
             let acked = async || client.admin().describe_queue("orders", "pdf").await.map(|it| it.partitions[0].acked);
             until("all are acked", async || acked().await.is_ok_and(|acked| acked == round * 200)).await;
+            terms.push(cluster.handle(next, &topic, 0).unwrap().leadership().term);
         }
         handle.stop();
         working.await.unwrap().unwrap();
         let mut runs = runs.lock().unwrap().clone();
         runs.sort_unstable();
-        assert_eq!(runs, Vec::from_iter(0..1_200), "each message ran once");
+        assert_eq!(runs, Vec::from_iter(0..1_200), "each message ran once; the terms were {terms:?}");
     });
 }

@@ -84,7 +84,11 @@ pub(super) async fn only_committed_transactions_are_delivered(scene: &Scene) {
         let producer =
             cluster.admin(node, async move |admin| admin.init_transactions(id, 60_000, None).await).await.unwrap();
         cluster.admin(0, move |admin| write_in_transaction(admin, id, producer)).await;
-        let is_named = until("health names the queue", async || health(cluster).await.contains("for a transaction"));
+        let is_named = until("health names the queue", async || {
+            // Each check asks all nodes, which is too costly for the usual pause.
+            pass_seconds(1).await;
+            health(cluster).await.contains("for a transaction")
+        });
         assert_eq!(tokio::join!(client.take_within(12), is_named).0, None);
         cluster
             .admin(node, async move |admin| admin.end_transaction(id, producer, is_commit, true).await)

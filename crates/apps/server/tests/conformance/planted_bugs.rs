@@ -20,11 +20,12 @@ use super::random::work_during;
 
 const WRITES: u64 = 24;
 
-/// Finds a seed with a violation, which has none without the bug.
+/// Finds a seed with a violation, which has none without the bug. Any first seed will do, but a good one saves the search.
 fn is_found<B: Copy>(
     plant: fn(Option<B>),
     bug: B,
     invariant: &str,
+    first_seed: u64,
     run: impl AsyncFn(&Cluster) -> (Vec<Finding>, usize),
 ) {
     let findings = |seed, bug| {
@@ -34,7 +35,8 @@ fn is_found<B: Copy>(
         plant(None);
         found.take()
     };
-    let seed = (1..=30).find(|seed| findings(*seed, Some(bug)).iter().any(|found| found.invariant == invariant));
+    let seed = (first_seed..first_seed + 30)
+        .find(|seed| findings(*seed, Some(bug)).iter().any(|found| found.invariant == invariant));
     assert_eq!(findings(seed.expect("the bug is found"), None), []);
 }
 
@@ -47,21 +49,21 @@ async fn kill_the_leader(cluster: &Cluster) {
 
 #[test]
 fn a_repeated_publication_of_amqp_is_stored_twice() {
-    is_found(plant, Bug::RepeatedPublicationStored, "jobs_end_once", async |cluster| {
+    is_found(plant, Bug::RepeatedPublicationStored, "jobs_end_once", 7, async |cluster| {
         work_during(&Scene::new(cluster, amqp::new).await, 40, kill_the_leader(cluster)).await
     });
 }
 
 #[test]
 fn an_unanswered_deletion_of_sqs_is_confirmed() {
-    is_found(plant, Bug::UnansweredRemovalConfirmed, "jobs_end_once", async |cluster| {
+    is_found(plant, Bug::UnansweredRemovalConfirmed, "jobs_end_once", 2, async |cluster| {
         work_during(&Scene::new(cluster, sqs::new).await, 200, kill_the_leader(cluster)).await
     });
 }
 
 #[test]
 fn the_ack_of_an_expired_share_lock_is_confirmed() {
-    is_found(plant, Bug::LostLockConfirmed, "jobs_end_once", async |cluster| {
+    is_found(plant, Bug::LostLockConfirmed, "jobs_end_once", 1, async |cluster| {
         let scene = Scene::new(cluster, share::new).await;
         cluster
             .set_queue(QUEUE, "workers", v1::QueueSettings { lease_ms: Some(200), ..Default::default() })
@@ -73,7 +75,7 @@ fn the_ack_of_an_expired_share_lock_is_confirmed() {
 
 #[test]
 fn a_member_gets_a_partition_before_it_is_released() {
-    is_found(of_groups::plant, of_groups::Bug::GivenBeforeReleased, "one_reader_a_partition", async |cluster| {
+    is_found(of_groups::plant, of_groups::Bug::GivenBeforeReleased, "one_reader_a_partition", 1, async |cluster| {
         come_and_go_during(cluster, pass_seconds(10)).await
     });
 }

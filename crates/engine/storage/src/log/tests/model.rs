@@ -202,6 +202,12 @@ fn from_environment(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
+/// Returns how many power cuts to try. CI sets `HIGHWATER_THOROUGH`.
+fn crash_points() -> u64 {
+    let is_thorough = from_environment("HIGHWATER_THOROUGH", 0) == 1;
+    from_environment("HIGHWATER_CRASH_POINTS", if is_thorough { 20_000 } else { 2_000 })
+}
+
 /// Calls `run`. If it panics, prints what reproduces the failure first.
 fn reproducible<T>(run: impl FnOnce() -> T + std::panic::UnwindSafe, how: impl FnOnce() -> String) -> T {
     catch_unwind(run).unwrap_or_else(|cause| {
@@ -227,7 +233,7 @@ fn explore(first_seed: u64, crash_points: u64) -> Seen {
 #[test]
 fn no_cut_of_the_power_loses_what_was_acknowledged() {
     let seed = from_environment("HIGHWATER_SEED", 1);
-    let crash_points = from_environment("HIGHWATER_CRASH_POINTS", 20_000);
+    let crash_points = crash_points();
     println!("HIGHWATER_SEED={seed} HIGHWATER_CRASH_POINTS={crash_points}");
     let seen = explore(seed, crash_points);
     println!("{crash_points} crash points, nothing lost; rare events: {seen:?}");
@@ -241,7 +247,7 @@ fn no_cut_of_the_power_loses_what_was_acknowledged() {
 fn no_cut_of_the_power_loses_what_the_journal_acknowledged() {
     let seed = WITH_JOURNAL + from_environment("HIGHWATER_SEED", 1) % WITH_JOURNAL;
     println!("HIGHWATER_SEED={seed}");
-    explore(seed, from_environment("HIGHWATER_CRASH_POINTS", 20_000));
+    explore(seed, crash_points());
 }
 
 #[test]
