@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import http.client
 import json
 import os
@@ -10,6 +11,8 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 
 import pytest
 from conftest import Node, until
@@ -233,3 +236,63 @@ def test_a_second_ctrl_c_does_not_wait(node: Node, client: highwater.Client, top
     assert process.returncode != 0
     assert "KeyboardInterrupt" in errors
     assert work(client.worker(topic, "q"), lambda _: None, 1) == [("x", 2)]
+
+
+async def _coroutine(_: object) -> None:
+    reason = "no ink"
+    raise ValueError(reason)
+
+
+def _generator(_: object) -> Iterator[None]:
+    yield
+
+
+@pytest.mark.parametrize("handler", [_coroutine, functools.partial(_coroutine), _generator, None])
+def test_a_handler_that_would_not_run_is_refused(
+    client: highwater.Client, topic: str, handler: Callable[[object], object]
+) -> None:
+    """The worker takes no message."""
+    worker = client.worker(topic, "q")
+    worker.stop()
+    with pytest.raises(TypeError, match="the handler"):
+        worker.run(handler)
+
+
+def test_work_that_a_handler_returns_undone_is_not_acked(node: Node, client: highwater.Client, topic: str) -> None:
+    """A decorator or a lambda hides the kind of a function."""
+    node.run("queue", "set", topic, "--group", "q", "--max-attempts", "1")
+    failed: Future[None] = Future()
+    failed.set_exception(OSError("no paper"))
+    results = [_coroutine(None), _generator(None), failed, KeyError("no address")]
+    for _ in results:
+        client.publish(topic, "job")
+    worker = client.worker(topic, "q")
+
+    def handle(_: highwater.Message) -> object:
+        if len(results) == 1:
+            worker.stop()
+        return results.pop()
+
+    worker.run(handle)
+    reasons = [dead["attempts"][0]["reason"] for dead in node.run("dlq", "list", topic, "--group", "q")]
+    assert sorted(reason.split(":")[0] for reason in reasons) == ["KeyError", "OSError", "TypeError", "TypeError"]
+
+
+def test_a_coroutine_that_an_asynchronous_handler_returns_is_awaited(node: Node, topic: str) -> None:
+    """Its exception fails the message."""
+    node.run("queue", "set", topic, "--group", "q", "--max-attempts", "1")
+
+    async def main() -> None:
+        async with highwater.AsyncClient(node.address) as client:
+            await client.publish(topic, "job")
+            worker = client.worker(topic, "q")
+
+            async def handle(message: highwater.Message) -> object:
+                worker.stop()
+                return _coroutine(message)
+
+            await worker.run(handle)
+
+    asyncio.run(main())
+    [dead] = node.run("dlq", "list", topic, "--group", "q")
+    assert dead["attempts"][0]["reason"] == "ValueError: no ink"

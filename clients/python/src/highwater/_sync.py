@@ -15,6 +15,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from highwater._client import AsyncClient
+from highwater._handler import check, complete
 from highwater._interruptible import Interruptible
 from highwater._record import trace_of
 from highwater._worker import AsyncWorker, Message, stopped_by_signals
@@ -95,7 +96,7 @@ def _handle(call: Interruptible, handler: Callable[[Message], object], message: 
         return
     try:
         with trace_of(message):
-            call.run(lambda: handler(message))
+            call.run(lambda: complete(handler(message)))
     except asyncio.CancelledError:
         message.release()
     except Exception as error:
@@ -112,6 +113,7 @@ class Worker:
 
     def run(self, handler: Callable[[Message], object]) -> None:
         """Handle messages as `AsyncWorker.run` does, in this thread, and in others if the concurrency is above 1."""
+        check(handler, can_await=False)
         begun: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
 
         async def pass_on(message: Message) -> None:

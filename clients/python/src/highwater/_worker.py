@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from highwater._connection import Connection, log
+from highwater._handler import check, complete_async
 from highwater._record import Record, Value, encode, from_wire, trace_of
 from highwater.v1 import common_pb2, queue_pb2
 
@@ -124,6 +125,7 @@ class AsyncWorker:
 
         Lost connections are restored. Raises `HighwaterError` if the server refuses the worker.
         """
+        check(handler, can_await=True)
         self._loop = asyncio.get_running_loop()
         extender = asyncio.create_task(self._extend_leases())
         try:
@@ -262,7 +264,7 @@ class AsyncWorker:
     async def _handle(self, message: Message, handler: Callable[[Message], Awaitable[object]]) -> None:
         try:
             with trace_of(message):
-                await handler(message)
+                await complete_async(await handler(message))
         except asyncio.CancelledError:
             message.release()
         except Exception as error:
