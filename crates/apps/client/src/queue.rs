@@ -23,6 +23,7 @@ use crate::request::{RequestError, RetryPolicy, request, request_within, topic_n
 use crate::telemetry;
 use crate::wire::millis_u32;
 
+pub(crate) use message::NamedOutcome;
 pub use message::{MessageToken, QueueMessage};
 pub(crate) use outcome::missing_result;
 pub use outcome::{IntoOutcome, MessageOutcome, Settle, Settled};

@@ -21,7 +21,7 @@ mod session;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::queue::{IntoOutcome, MessageOutcome, QueueMessage};
+use crate::queue::{IntoOutcome, MessageOutcome, NamedOutcome, QueueMessage};
 
 use self::handle::Shared;
 use self::session::WorkerSession;
@@ -95,8 +95,9 @@ impl Worker {
         F: Future<Output: IntoOutcome> + Send + 'static,
     {
         let handler: Handler = Arc::new(move |message| {
-            let handling = handler(message);
-            Box::pin(async move { handling.await.into_outcome() })
+            let named = NamedOutcome::default();
+            let handling = handler(QueueMessage { named: Some(named.clone()), ..message });
+            Box::pin(async move { named.or(handling.await.into_outcome()) })
         });
         WorkerSession::new(self.settings, self.shared, handler)?.run().await
     }

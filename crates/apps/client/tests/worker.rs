@@ -340,3 +340,21 @@ async fn a_worker_ends_when_the_queue_is_empty_for_all_workers() {
     let failed = running.await.unwrap().unwrap_err();
     assert_eq!((failed.code(), failed.is_retryable()), (Some(ErrorCode::UnknownGroup), false));
 }
+
+#[tokio::test]
+async fn an_outcome_that_a_handler_names_without_returning_it_is_no_ack() {
+    let (mut server, client) = start().await;
+    let running = tokio::spawn(client.worker("t", "g").concurrency(8).build().run(|message| async move {
+        let _forgotten = match text(&message).as_str() {
+            "0" => message.reject("bad"),
+            "1" => message.clone().fail("later"),
+            "2" => message.release(),
+            _ => message.settle(MessageOutcome::ack_and_publish("results", [])),
+        };
+        if text(&message) == "3" { Err("no ink") } else { Ok(()) }
+    }));
+    let mut work = server.next_work().await;
+    work.messages(0..4).await;
+    assert_eq!(work.settle(4).await, ["fail 1: later", "fail 3: no ink", "reject 0: bad", "release 2"]);
+    running.abort();
+}

@@ -1,6 +1,7 @@
 //! A queue message as its worker receives it.
 
 use std::fmt;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +23,10 @@ impl fmt::Debug for MessageToken {
 
 /// A message that is leased to this program: a record, and the token that settles it.
 ///
+/// Its methods create outcomes for [`Queue::settle`](crate::Queue::settle). In the handler of a
+/// [`Worker`](crate::Worker), a message that was failed, rejected or released with them gets that outcome when the
+/// handler returns, even with `Ok(())`.
+///
 /// ```
 /// use highwater_client::QueueMessage;
 /// fn describe(message: &QueueMessage) -> String {
@@ -41,6 +46,22 @@ pub struct QueueMessage {
     pub lease: Duration,
     /// The token that settles the message.
     pub token: MessageToken,
+    /// Set for the handler of a worker.
+    pub(crate) named: Option<NamedOutcome>,
+}
+
+/// The first outcome other than a plain ack that a handler has named through a method of its message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NamedOutcome(Arc<OnceLock<MessageOutcome>>);
+
+impl NamedOutcome {
+    /// Returns the outcome that counts. A message is acked only if neither of the two says otherwise.
+    pub(crate) fn or(&self, returned: MessageOutcome) -> MessageOutcome {
+        match self.0.get() {
+            Some(named) if !named.is_ack() || returned == MessageOutcome::Ack => named.clone(),
+            _ => returned,
+        }
+    }
 }
 
 impl QueueMessage {
@@ -89,6 +110,9 @@ impl QueueMessage {
 
     /// Settles the message with any outcome of a handler.
     pub fn settle(&self, outcome: MessageOutcome) -> Settle {
+        if let Some(named) = self.named.as_ref().filter(|_| outcome != MessageOutcome::Ack) {
+            named.0.get_or_init(|| outcome.clone());
+        }
         Settle::new(self.token.clone(), outcome)
     }
 
@@ -99,6 +123,7 @@ impl QueueMessage {
             attempt: message.attempt,
             lease: Duration::from_millis(message.lease_ms),
             token: MessageToken(message.token),
+            named: None,
         })
     }
 }

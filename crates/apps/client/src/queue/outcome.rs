@@ -16,6 +16,7 @@ use crate::wire::millis;
 /// The outcome of processing a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[must_use = "it has no effect unless the handler returns it"]
 pub enum MessageOutcome {
     /// The message is done: no worker of the queue group gets it again.
     Ack,
@@ -46,6 +47,10 @@ pub enum MessageOutcome {
 }
 
 impl MessageOutcome {
+    pub(crate) const fn is_ack(&self) -> bool {
+        matches!(self, Self::Ack | Self::AckWithResult { .. } | Self::AckAndPublish(_))
+    }
+
     /// Creates an ack that publishes records to one topic.
     pub fn ack_and_publish(topic: &str, records: impl IntoIterator<Item = Record>) -> Self {
         Self::AckAndPublish(records.into_iter().map(|record| (topic.to_owned(), record)).collect())
@@ -100,7 +105,7 @@ impl<T: IntoOutcome, E: fmt::Display> IntoOutcome for Result<T, E> {
 /// The outcome of one message, to be sent with [`Queue::settle`](crate::Queue::settle). Created by the methods of
 /// [`QueueMessage`](crate::QueueMessage).
 #[derive(Clone, Debug, PartialEq)]
-#[must_use = "it has no effect until it is passed to `Queue::settle`"]
+#[must_use = "pass it to `Queue::settle`; in the handler of a worker, return a `MessageOutcome` instead"]
 pub struct Settle {
     token: MessageToken,
     kind: Kind,
@@ -135,6 +140,16 @@ impl Settle {
 
     pub(crate) fn is_extension(&self) -> bool {
         matches!(self.kind, Kind::Extend(_))
+    }
+
+    /// Returns whether it is an ack with a result or with records, for whose sake the server may refuse it.
+    pub(crate) fn has_results(&self) -> bool {
+        matches!(self.kind, Kind::Ack(v1::Ack { result: Some(_) }) | Kind::AckAndPublish(_))
+    }
+
+    /// Returns another outcome for the same message.
+    pub(crate) fn replaced_by(self, outcome: MessageOutcome) -> Self {
+        Self::new(self.token, outcome)
     }
 
     /// Returns whether sending it twice has the same effect as sending it once.

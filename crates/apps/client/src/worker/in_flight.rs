@@ -109,6 +109,8 @@ pub(super) enum Answer {
     Lost(Serial, SettledMessage),
     /// The lease keeps its old duration.
     NotExtended(ServerError),
+    /// The results of a message were refused, so its attempt fails.
+    AckRefused(ServerError),
 }
 
 /// See the module's documentation.
@@ -349,7 +351,7 @@ impl InFlightMessages {
                 self.extend_after(serial, lease / 2, sent_at);
             }
             Err(error) if is_extension && error.retryable => self.extend_after(serial, RETRY_PAUSE_MIN, now),
-            Err(error) if is_extension && !matches!(error.code, ErrorCode::LeaseLost | ErrorCode::MessageSettled) => {
+            Err(error) if is_extension && !is_lease_over(&error) => {
                 return self.leased.contains_key(&serial).then_some(Answer::NotExtended(error));
             }
             result if is_extension => {
@@ -359,6 +361,16 @@ impl InFlightMessages {
                 let pause = RETRY_PAUSE_MIN.saturating_mul(1 << outcome.retries).min(RETRY_PAUSE_MAX);
                 let outcome = PendingOutcome { retries: outcome.retries + 1, ..outcome };
                 self.backing_off.insert((now + pause, serial), outcome);
+            }
+            // Otherwise the lease would expire, and the history of the message would not name the cause.
+            Err(error)
+                if outcome.settle.has_results()
+                    && !is_lease_over(&error)
+                    && error.code != ErrorCode::OutcomeUnknown =>
+            {
+                let failure = MessageOutcome::fail(format!("the ack was refused: {error}"));
+                self.queue(received, outcome.settle.replaced_by(failure));
+                return Some(Answer::AckRefused(error));
             }
             result => return Some(Answer::Settled(received.settled(result, now))),
         }
@@ -394,6 +406,10 @@ impl InFlightMessages {
         let credit = self.credit_since.map(|since| since + CREDIT_PAUSE);
         self.extensions.peek().map(|Reverse((at, _))| *at).into_iter().chain(backing_off).chain(credit).min()
     }
+}
+
+fn is_lease_over(error: &ServerError) -> bool {
+    matches!(error.code, ErrorCode::LeaseLost | ErrorCode::MessageSettled)
 }
 
 fn is_current(leased: &HashMap<Serial, LeasedMessage>, serial: Serial, at: Instant) -> bool {

@@ -26,6 +26,9 @@ fn each_message_has_its_results_published_once_while_nodes_are_killed() {
         let orders = cluster.create_topic("orders", 3, 3).await;
         cluster.create_topic("invoices", 3, 3).await;
         cluster.create_topic("mails", 1, 3).await;
+        // A message on its way through a killed node comes back only when its lease has expired.
+        let settings = serde_json::json!({"lease": "8s", "max_attempts": 100});
+        super::http::http(cluster, 1).put(&format!("/v1/queues/orders/{GROUP}"), settings).await.is(201);
         let client = cluster.client().await;
         let worker = client.worker("orders", GROUP).concurrency(8).build();
         let task = tokio::spawn(worker.run(|message: QueueMessage| async move {
@@ -74,6 +77,22 @@ fn an_ack_that_is_refused_or_repeated_publishes_nothing() {
             "{both:?}"
         );
         assert_eq!(values(&client, "invoices").await, ["once"]);
+    });
+}
+
+#[test]
+fn a_worker_whose_ack_is_refused_fails_the_message_with_the_cause() {
+    with_three(Wire::Grpc, async |cluster| {
+        cluster.create_topic("orders", 1, 1).await;
+        let client = cluster.client().await;
+        client.producer().build().send_and_wait("orders", Record::new("tea")).await.unwrap();
+        let http = super::http::http(cluster, 1);
+        let queue = format!("/v1/queues/orders/{GROUP}");
+        http.put(&queue, serde_json::json!({"max_attempts": 1})).await.is(201);
+        let worker = client.worker("orders", GROUP).exit_when_empty(true).build();
+        worker.run(async |_| MessageOutcome::ack_and_publish("absent", [Record::new("4 EUR")])).await.unwrap();
+        let dead = http.get(&format!("{queue}/dead")).await.is(200);
+        assert!(dead["dead"][0]["attempts"][0]["reason"].as_str().unwrap().contains("absent"), "{dead}");
     });
 }
 

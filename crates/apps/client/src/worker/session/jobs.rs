@@ -87,6 +87,7 @@ impl Jobs {
                     self.report(&settled, "a lease is lost, and its handler is cancelled");
                 }
                 Answer::NotExtended(error) => tracing::warn!(group = %self.group, %error, "a lease was not extended"),
+                Answer::AckRefused(error) => tracing::warn!(group = %self.group, %error, "an ack was refused"),
             }
         }
         if !lost.is_empty() {
