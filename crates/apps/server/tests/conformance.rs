@@ -62,6 +62,7 @@ table! {
         promises::a_planned_change_of_leader_keeps_a_lease_or_refuses_its_ack: [3],
         promises::work_goes_on_beside_a_broken_link_or_a_frozen_leader: [3],
         promises::the_ack_of_a_lost_lease_is_not_confirmed: [3],
+        promises::an_outcome_after_the_ack_of_another_worker_is_not_confirmed: [1],
         promises::an_unknown_outcome_is_no_refusal: [3],
         promises::a_jump_of_the_clock_takes_no_message: [1, 3],
         promises::acks_delete_nothing_that_another_group_has_not_finished: [1, 3],

@@ -40,6 +40,11 @@ pub(super) trait Driver {
         false
     }
 
+    /// True if the protocol lets a client repeat an ack, and cannot tell it that the message was already finished.
+    fn may_repeat_acks(&self) -> bool {
+        false
+    }
+
     /// False if it gets slices of the log, which hold no memory.
     fn needs_memory(&self) -> bool {
         true

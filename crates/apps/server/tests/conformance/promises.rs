@@ -79,6 +79,24 @@ pub(super) async fn the_ack_of_a_lost_lease_is_not_confirmed(scene: &Scene) {
     assert_eq!(held.body, lost.body);
 }
 
+pub(super) async fn an_outcome_after_the_ack_of_another_worker_is_not_confirmed(scene: &Scene) {
+    let mut workers = [scene.client("failing"), scene.client("acking")];
+    workers[0].publish_all(&["a", "b"]).await;
+    let late = [workers[0].next().await, workers[1].next().await];
+    pass_seconds(LEASE_SECONDS).await;
+    let mut other = scene.client("other");
+    let Some(taken) = other.take_within(3).await else {
+        // The leases of this front do not expire.
+        return assert_eq!(workers[1].settle(&late[1], true).await, Outcome::Done);
+    };
+    assert_eq!(other.settle(&taken, true).await, Outcome::Done);
+    other.ack_next().await;
+    assert_ne!(workers[0].settle(&late[0], false).await, Outcome::Done);
+    if !other.may_repeat_acks() {
+        assert_ne!(workers[1].settle(&late[1], true).await, Outcome::Done);
+    }
+}
+
 pub(super) async fn an_unknown_outcome_is_no_refusal(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     cluster.keep_on_two(QUEUE).await;

@@ -200,6 +200,9 @@ struct Settled {
     /// `done`, `released`, `resting` until its retry, `dead` or `extended`. Absent if there is an error.
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<&'static str>,
+    /// True if this ack has changed nothing, because an earlier request or another worker had finished the message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    already_done: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Problem>,
 }
@@ -214,7 +217,8 @@ impl Settled {
             v1::SettledState::Dead => Some("dead"),
             v1::SettledState::Extended => Some("extended"),
         };
-        Self { lease, outcome, error: settled.error.map(|error| ApiError::from_message(error).into()) }
+        let already_done = (settled.state() == v1::SettledState::AlreadyDone).then_some(true);
+        Self { lease, outcome, already_done, error: settled.error.map(|error| ApiError::from_message(error).into()) }
     }
 }
 

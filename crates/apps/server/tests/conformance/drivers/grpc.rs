@@ -133,6 +133,9 @@ impl Driver for Worker {
         let outcomes = vec![v1::Outcome { token, kind: Some(ack_or_fail(is_ack)) }];
         let _broken = work.0.send(Kind::Settle(v1::SettleBatch { request: 1, outcomes })).await;
         let Some(Answer::Settled(answer)) = work.next().await else { return Outcome::Unknown };
+        if answer.results[0].state() == v1::SettledState::AlreadyDone {
+            return Outcome::Unknown;
+        }
         outcome_of(answer.results[0].error.as_ref())
     }
 }

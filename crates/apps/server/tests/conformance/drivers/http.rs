@@ -57,6 +57,7 @@ impl Driver for Worker {
 
     async fn settle(&mut self, taken: &Taken, is_ack: bool) -> Outcome {
         match self.call("settle", json!({if is_ack { "ack" } else { "fail" }: [taken.receipt]})).await {
+            Some((200, answer)) if answer["results"][0]["already_done"] == true => Outcome::Unknown,
             Some((200, answer)) if answer["results"][0]["error"].is_null() => Outcome::Done,
             Some((_, problem)) => outcome_of(&problem),
             None => Outcome::Unknown,

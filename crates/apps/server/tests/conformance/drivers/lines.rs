@@ -100,6 +100,10 @@ impl Driver for Lines {
         GROUP
     }
 
+    fn may_repeat_acks(&self) -> bool {
+        true
+    }
+
     async fn declare(&mut self) {
         create_queue(&self.0).await;
     }

@@ -27,6 +27,10 @@ impl Driver for Sqs {
         "sqs"
     }
 
+    fn may_repeat_acks(&self) -> bool {
+        true
+    }
+
     async fn declare(&mut self) {
         assert_eq!(self.call("CreateQueue", json!({"QueueName": QUEUE})).await.0, Outcome::Done);
     }

@@ -7,6 +7,7 @@
 
 use highwater_types::{Offset, OffsetRange, message};
 
+use super::Queue;
 use crate::queue::entry::{DropCause, Ending};
 use crate::queue::limits::ENDING_RANGES_MAX;
 use crate::queue::ranges::RangeSet;
@@ -44,6 +45,17 @@ impl Endings {
         sets.into_iter().find(|(_, set)| set.range_of(offset).is_some()).map_or(otherwise, |(ending, _)| ending)
     }
 
+    /// Returns the first of some finished messages that a worker may have finished: it was acked, or dead and then dropped.
+    fn first_processed(&self, finished: OffsetRange) -> Option<Offset> {
+        let mut processed = self
+            .skipped
+            .missing(finished)
+            .flat_map(|part| self.trimmed.missing(part))
+            .flat_map(|part| self.cancelled.missing(part))
+            .flat_map(|part| self.expired.missing(part));
+        processed.next().map(|part| part.start)
+    }
+
     /// Forgets how messages ended that are no longer finished.
     pub(super) fn forget(&mut self, range: OffsetRange) {
         for set in [&mut self.dropped, &mut self.cancelled, &mut self.expired, &mut self.trimmed, &mut self.skipped] {
@@ -69,6 +81,15 @@ impl Endings {
                 self.unknown_below = self.unknown_below.max(oldest.end);
             }
         }
+    }
+}
+
+impl Queue {
+    /// Returns the first message of a range that is done because some worker has processed it.
+    pub(in crate::queue) fn first_processed(&self, range: OffsetRange) -> Option<Offset> {
+        let before_start = range.intersection(OffsetRange::new(Offset::ZERO, self.start));
+        let mut finished = std::iter::once(before_start).chain(self.done.within(range));
+        finished.find_map(|part| self.endings.first_processed(part))
     }
 }
 

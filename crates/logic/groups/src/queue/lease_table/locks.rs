@@ -54,6 +54,12 @@ impl LeaseTable {
     fn locks_in<'a>(&self, view: View<'_>, worker: &WorkerId, outcomes: &'a [(OffsetRange, Outcome)]) -> Found<'a> {
         let (index, mut found) = (self.locking_index(worker), Vec::with_capacity(self.workers.in_flight(worker)));
         for (range, outcome) in outcomes {
+            // The outcome of another worker has counted. A purge or retention, in contrast, is no reason for a refusal.
+            if *outcome != Outcome::Vanished
+                && let Some(offset) = view.queue.first_processed(*range)
+            {
+                return Err((offset, SettleError::Stale));
+            }
             let parts = view.queue.unfinished(*range).flat_map(|part| self.absent.missing(part));
             let offsets = parts.flat_map(|part| part.start.get()..part.end.get());
             for offset in offsets.filter_map(Offset::new) {
