@@ -96,7 +96,7 @@ pub struct QueueSummary {
 pub struct GroupSummary {
     /// The number of members.
     pub members: u32,
-    /// The records behind its committed offsets, by topic.
+    /// The records that it has yet to read, by topic.
     pub lag_records: BTreeMap<String, u64>,
 }
 

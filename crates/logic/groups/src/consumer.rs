@@ -36,6 +36,7 @@ pub mod limits;
 pub mod member;
 pub mod offsets;
 pub mod outbox;
+mod positions;
 pub mod record;
 pub mod sessions;
 

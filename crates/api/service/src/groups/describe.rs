@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::stream::{self, StreamExt};
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_groups::consumer::command::{Description, MemberDescription};
-use highwater_groups::consumer::consumer_protocol::{CONSUMERS, read_assignment};
-use highwater_groups::consumer::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
+use highwater_groups::consumer::{Answer, Command, CommittedOffset, GroupId, ProtocolType};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
-use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
+use highwater_types::{Operation, TopicPartition};
 
 use super::list::wire_state_of;
 use super::mismatched;
@@ -93,21 +92,8 @@ impl Service {
     /// Returns the partitions assigned to a member, whether the server assigned them or a client that speaks Kafka's
     /// protocol.
     fn assigned(&self, kind: Option<&ProtocolType>, member: &MemberDescription) -> Vec<TopicPartition> {
-        let given = match &member.assignment {
-            Assignment::Partitions(partitions) => return partitions.clone(),
-            Assignment::Opaque(given) if kind.is_some_and(|kind| kind.as_str() == CONSUMERS) => {
-                read_assignment(given).unwrap_or_default().0
-            }
-            Assignment::Opaque(_) => return Vec::new(),
-        };
         let image = self.router.image();
-        let of_topic = |(topic, partitions): (String, Vec<i32>)| {
-            let topic = TopicName::new(&topic).ok().and_then(|topic| image.topic(&topic).map(|topic| topic.id));
-            let numbers = partitions.into_iter().filter_map(|partition| u32::try_from(partition).ok());
-            let at = move |number| Some(TopicPartition { topic: topic?, partition: PartitionId::new(number) });
-            numbers.filter_map(at).collect::<Vec<_>>()
-        };
-        given.into_iter().flat_map(of_topic).collect()
+        member.assignment.resolve(kind, |name| image.topic(name).map(|topic| topic.id))
     }
 
     fn group_description(

@@ -24,8 +24,8 @@ pub(crate) struct GroupLag {
     pub(crate) group: GroupId,
     pub(crate) topic: TopicName,
     pub(crate) at: TopicPartition,
-    /// The next record that it reads.
-    pub(crate) committed: Offset,
+    /// The next record that it reads; `None` if it has not committed yet.
+    pub(crate) committed: Option<Offset>,
     /// The number of unread records.
     pub(crate) records: u64,
     /// The age of the first of them in milliseconds; `None` when that is not known.
@@ -111,26 +111,27 @@ impl Service {
         images.iter().flat_map(|image| image.groups().map(|(id, group)| (id.clone(), group.members.len()))).collect()
     }
 
-    /// Returns the number of partitions with a committed offset, and the lag in up to `partitions_max` of them.
+    /// Returns the number of partitions that groups read, and the lag in up to `partitions_max` of them.
     pub(crate) async fn group_lags(&self, partitions_max: usize) -> (usize, Vec<GroupLag>) {
-        let mut committed = Vec::new();
+        let metadata = self.router.image();
+        let mut chosen = Vec::new();
         let mut count = 0;
         for image in self.router.led_group_images() {
             for (group, known) in image.groups() {
-                count += known.offsets.len();
-                let left = partitions_max - committed.len();
-                committed
-                    .extend(known.offsets.iter().take(left).map(|(at, offset)| (group.clone(), at, offset.offset)));
+                let positions = known.positions(|name| metadata.topic(name).map(|topic| topic.id));
+                count += positions.len();
+                let left = partitions_max - chosen.len();
+                chosen.extend(positions.into_iter().take(left).map(|(at, offset)| (group.clone(), at, offset)));
             }
         }
-        let lookups = committed.into_iter().map(|(group, at, committed)| self.group_lag(group, at, committed));
+        let lookups = chosen.into_iter().map(|(group, at, committed)| self.group_lag(group, at, committed));
         let lags = stream::iter(lookups).buffered(LOOKUPS_MAX).filter_map(std::future::ready).collect().await;
         (count, lags)
     }
 
-    async fn group_lag(&self, group: GroupId, at: TopicPartition, committed: Offset) -> Option<GroupLag> {
+    async fn group_lag(&self, group: GroupId, at: TopicPartition, committed: Option<Offset>) -> Option<GroupLag> {
         let topic = self.router.image().topic_by_id(at.topic)?.name.clone();
-        let Lag { records, ms, .. } = self.lag_of(at, Some(committed)).await?;
+        let Lag { records, ms, .. } = self.lag_of(at, committed).await?;
         Some(GroupLag { group, topic, at, committed, records, ms })
     }
 }

@@ -29,14 +29,14 @@ impl Source for GroupSource {
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
         Box::pin(async {
             let coordinated = self.0.coordinated_groups();
-            let (committed, lags) = self.0.group_lags(PARTITIONS_MAX).await;
+            let (partitions, lags) = self.0.group_lags(PARTITIONS_MAX).await;
             let mut members =
                 Family::gauge("group_members", "Members of each consumer group that this node coordinates");
             for (group, count) in &coordinated {
                 members.push(Labels::new([("group", group.to_string())]), *count);
             }
             let groups = Family::gauge("groups", "Consumer groups that this node coordinates").of(coordinated.len());
-            let left_out = committed.saturating_sub(PARTITIONS_MAX);
+            let left_out = partitions.saturating_sub(PARTITIONS_MAX);
             let left_out = Family::gauge("group_partitions_omitted", "Consumer group partitions whose lag is omitted")
                 .of(left_out);
             let mut families = lag_families(&lags);
@@ -57,7 +57,9 @@ fn lag_families(lags: &[GroupLag]) -> Vec<Family> {
             ("partition", lag.at.partition.to_string()),
         ]);
         records.push(labels.clone(), lag.records);
-        offsets.push(labels.clone(), lag.committed.get());
+        if let Some(committed) = lag.committed {
+            offsets.push(labels.clone(), committed.get());
+        }
         if let Some(ms) = lag.ms {
             seconds.push(labels, std::time::Duration::from_millis(ms).as_secs_f64());
         }

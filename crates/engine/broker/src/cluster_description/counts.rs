@@ -180,9 +180,10 @@ impl ClusterDescription {
         for image in self.router.led_group_images() {
             for (name, group) in image.groups() {
                 let mut lags = BTreeMap::<TopicId, u64>::new();
-                for (at, committed) in group.offsets.iter() {
+                for (at, committed) in group.positions(|name| metadata.topic(name).map(|topic| topic.id)) {
                     let Some(led) = ends.get(&at) else { continue };
-                    *lags.entry(at.topic).or_default() += led.holes.records_from(led.held, committed.offset);
+                    let next = committed.unwrap_or(led.held.start);
+                    *lags.entry(at.topic).or_default() += led.holes.records_from(led.held, next);
                 }
                 let named = |(topic, lag)| Some((metadata.topic_by_id(topic)?.name.to_string(), lag));
                 groups.push(LedGroup {

@@ -2,6 +2,7 @@
 
 use highwater_proto::v1::seek_target::To;
 use highwater_proto::v1::{self, ErrorCode};
+use highwater_tests::http::Http;
 
 use super::client::{commit, filled, open};
 use crate::grpc::harness::{TOPIC, at, at_end, at_start, code};
@@ -131,4 +132,15 @@ async fn the_page_of_metrics_shows_how_far_groups_are_behind() {
     assert!(page[&format!("highwater_group_lag_seconds{labels}")] > 1_000.0, "the records have timestamps of 1970");
     assert_eq!(page["highwater_group_members{group=\"readers\"}"], 1.0);
     assert_eq!((page["highwater_groups"], page["highwater_group_partitions_omitted"]), (1.0, 0.0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_includes_an_assigned_partition_without_a_commit() {
+    let fixture = filled().await;
+    let _member = fixture.placed(open("readers")).await;
+    assert_eq!(fixture.describe("readers").await.unwrap().offsets[0].lag_records, Some(10));
+    let series = format!("highwater_group_lag_records{{group=\"readers\",topic=\"{TOPIC}\",partition=\"0\"}}");
+    assert_eq!(crate::http::monitoring::page_with(&fixture, &series).await[&series], 10.0);
+    let http = Http::new(fixture.server.address_of("http").unwrap());
+    assert_eq!(http.get("/v1/groups").await.is(200)["groups"][0]["lag_records"][TOPIC], 10);
 }
