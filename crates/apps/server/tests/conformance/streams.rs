@@ -244,3 +244,17 @@ fn a_frozen_node_does_not_stop_the_channels_of_the_others() {
         assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     });
 }
+
+#[test]
+fn an_approximate_trim_that_keeps_nothing_empties_the_stream() {
+    simulate(1, async |cluster| {
+        for (id, trim) in [(1, "XTRIM @ MAXLEN ~ 0"), (3, "XTRIM @ MINID ~ 5"), (5, "XADD @ MAXLEN ~ 0 7 value c")] {
+            ask(cluster, 0, &format!("XADD @ {id} value a")).await;
+            ask(cluster, 0, &format!("XADD @ {} value b", id + 1)).await;
+            ask(cluster, 0, &format!("XTRIM @ MINID ~ {}", id + 1)).await;
+            expect(cluster, &[("XTRIM @ MAXLEN ~ 0 LIMIT 1", Value::Number(0)), ("XLEN @", Value::Number(2))]).await;
+            ask(cluster, 0, trim).await;
+            expect(cluster, &[("XLEN @", Value::Number(0))]).await;
+        }
+    });
+}

@@ -16,9 +16,9 @@ use crate::{Result, Service};
 /// A lazy trim removes multiples of this many entries, so that most additions need no further record.
 const LAZY_STEP: u64 = 100;
 
-/// Trims a stream after an addition, which waits only for an exact trim.
+/// Trims a stream after an addition, which waits only for a trim that is exact or keeps nothing.
 pub(super) async fn after_add(service: &Service, replica: &LocalReplica, trim: Trim) -> Result<()> {
-    if trim.lazy_max.is_none() {
+    if trim.lazy_max.is_none() || matches!(trim.keep, Keep::Last { count: 0 }) {
         return self::trim(service, replica, trim).await.map(drop);
     }
     let is_due = match trim.keep {
@@ -52,7 +52,12 @@ pub(super) async fn trim(service: &Service, replica: &LocalReplica, trim: Trim) 
     let _turn = service.appenders.turns.take(Subject::Trims(replica.topic.id), spares).await;
     let (all, kept) = (OffsetRange::new(log.offsets().start.min(end), end), Kept::of(log));
     let excess = kept.count(all).saturating_sub(length);
-    let count = trim.lazy_max.map_or(excess, |max| excess.min(max) / LAZY_STEP * LAZY_STEP);
+    let keeps_nothing = length == 0 && kept.count(OffsetRange::new(end.min(log_end), log_end)) == 0;
+    let count = match trim.lazy_max {
+        Some(max) if excess > max || !keeps_nothing => excess.min(max) / LAZY_STEP * LAZY_STEP,
+        // Clients empty a stream with a lazy trim, so that must leave no remainder.
+        _ => excess,
+    };
     if count == 0 {
         return Ok(0);
     }
