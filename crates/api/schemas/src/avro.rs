@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::Result;
+use crate::decimal::decimal;
 use crate::frame::take_long;
 use crate::json::{LIST, OBJECT, Writer};
+
+/// The most times that a file may need the type of another one.
+const REFERENCES_MAX: usize = 256;
 
 /// A type; those inside of it are places in [`Schema::types`].
 #[derive(Debug)]
@@ -33,17 +37,36 @@ pub(crate) struct Schema {
     types: Vec<Type>,
     names: BTreeMap<String, usize>,
     root: usize,
+    /// The full names that an undefined type may have, after it has caused an error.
+    missing: Vec<String>,
 }
 
 impl Schema {
     /// Parses the last text, which may use the types of the earlier ones.
     pub(crate) fn parse<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<Self> {
         let mut schema = Self::default();
-        for text in texts {
-            // The parser limits the depth.
-            schema.root = schema.add(&serde_json::from_str(text).map_err(|error| error.to_string())?, "")?;
-        }
+        texts.into_iter().try_for_each(|text| schema.add_text(text))?;
         Ok(schema)
+    }
+
+    /// Parses a text that may use the types of other texts. Those are given by [`name_of`].
+    pub(crate) fn parse_among(text: &str, others: &BTreeMap<String, &str>) -> Result<Self> {
+        let mut used = vec![text];
+        loop {
+            let mut schema = Self::default();
+            let Err(reason) = used.iter().try_for_each(|text| schema.add_text(text)) else { return Ok(schema) };
+            match schema.missing.iter().find_map(|name| others.get(name)) {
+                // Files that need each other would be added for ever.
+                Some(other) if used.len() <= REFERENCES_MAX => used.insert(0, other),
+                _ => return Err(reason),
+            }
+        }
+    }
+
+    fn add_text(&mut self, text: &str) -> Result<()> {
+        // The parser limits the depth.
+        self.root = self.add(&serde_json::from_str(text).map_err(|error| error.to_string())?, "")?;
+        Ok(())
     }
 
     fn add(&mut self, json: &Value, namespace: &str) -> Result<usize> {
@@ -72,8 +95,12 @@ impl Schema {
                 "map" => Type::Map(self.add(part("values")?, namespace)?),
                 "record" | "error" | "enum" | "fixed" => return self.add_named(json, name, namespace, scale),
                 name => {
-                    let found = self.names.get(&format!("{namespace}.{name}")).or_else(|| self.names.get(name));
-                    return found.copied().ok_or_else(|| format!("the type '{name}' is not defined"));
+                    let names = [format!("{namespace}.{name}"), name.to_owned()];
+                    if let Some(place) = names.iter().find_map(|name| self.names.get(name)) {
+                        return Ok(*place);
+                    }
+                    self.missing = names.into();
+                    return Err(format!("the type '{name}' is not defined"));
                 }
             },
             _ => return Err("a type is a name, an object with a 'type', or a list".to_owned()),
@@ -143,6 +170,16 @@ impl Schema {
     }
 }
 
+/// Returns the full name of the type that a text defines.
+pub(crate) fn name_of(text: &str) -> Option<String> {
+    let json: Value = serde_json::from_str(text).ok()?;
+    let name = json.get("name")?.as_str()?;
+    match json.get("namespace").and_then(Value::as_str) {
+        Some(namespace) if !namespace.is_empty() && !name.contains('.') => Some(format!("{namespace}.{name}")),
+        _ => Some(name.to_owned()),
+    }
+}
+
 fn size_of(json: &Value, name: &str) -> Option<usize> {
     json.get(name)?.as_u64()?.try_into().ok()
 }
@@ -158,15 +195,6 @@ fn time_of(logical: &str) -> Option<Type> {
         _ => return None,
     };
     Some(Type::Time(units.into_iter().find(|(name, _)| *name == unit)?.1, form))
-}
-
-/// Returns `None` for a number beyond 128 bits.
-fn decimal(bytes: &[u8], scale: usize) -> Option<String> {
-    let sign = if *bytes.first().filter(|_| bytes.len() <= 16 && scale <= 38)? < 0x80 { 0 } else { -1 };
-    let number = bytes.iter().fold(sign, |number: i128, byte| (number << 8) | i128::from(*byte));
-    let digits = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    Some(format!("{}{whole}{}{fraction}", if number < 0 { "-" } else { "" }, if scale > 0 { "." } else { "" }))
 }
 
 fn choose<T>(options: &[T], index: i64) -> Result<&T> {
@@ -238,6 +266,26 @@ mod tests {
         assert!(endless.unwrap_err().contains("exceeds 4 MiB"));
         let inside_itself = r#"{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}"#;
         assert!(decode(inside_itself, b"").unwrap_err().contains("64 levels"));
+    }
+
+    #[test]
+    fn the_last_date_is_a_date() {
+        assert_eq!(decode(r#"{"type":"int","logicalType":"date"}"#, b"\xc0\x82\xe6\x02").unwrap(), r#""9999-12-31""#);
+    }
+
+    #[test]
+    fn a_file_uses_the_types_of_others_unless_they_need_it_too() {
+        let record = |name: &str, field: &str| {
+            format!(
+                r#"{{"type":"record","name":"{name}","namespace":"shop","fields":[{{"name":"a","type":"{field}"}}]}}"#
+            )
+        };
+        let texts = [record("Address", "shop.City"), record("City", "int"), record("Hen", "Egg"), record("Egg", "Hen")];
+        let others = texts.iter().map(|text| (name_of(text).unwrap(), text.as_str())).collect();
+        let parse = |field| Schema::parse_among(&record("Order", field), &others);
+        assert_eq!(parse("Address").unwrap().decode(b"\x02").unwrap(), r#"{"a":{"a":{"a":1}}}"#);
+        assert!(parse("Hen").is_err());
+        assert_eq!(parse("Street").unwrap_err(), "the type 'Street' is not defined");
     }
 
     proptest::proptest! {

@@ -26,6 +26,7 @@ impl Files {
             Some(name) => add_with_imports(path.parent().unwrap_or(path), name, &mut texts)?,
             None => add_directory(path, "", &mut texts)?,
         }
+        let avro_types = texts.values().filter_map(|text| Some((avro::name_of(text)?, text.as_str()))).collect();
         let mut schemas = BTreeMap::new();
         for (name, text) in
             texts.iter().filter(|(name, _)| only.as_ref().map_or(!name.contains('/'), |only| only == *name))
@@ -34,7 +35,7 @@ impl Files {
                 Some((stem, "proto")) => {
                     (stem, protobuf::Schema::compile(name, only_protobuf(&texts)).map(Schema::Protobuf))
                 }
-                Some((stem, "avsc")) => (stem, avro::Schema::parse([text.as_str()]).map(Schema::Avro)),
+                Some((stem, "avsc")) => (stem, avro::Schema::parse_among(text, &avro_types).map(Schema::Avro)),
                 _ => {
                     return Err(format!(
                         "{} is neither a directory nor a file that ends in .avsc or .proto",

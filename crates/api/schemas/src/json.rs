@@ -42,10 +42,10 @@ impl Writer {
 
     /// Writes nanoseconds since 1970 as RFC 3339, or returns `None` for a time beyond its years.
     pub(crate) fn time(&mut self, nanoseconds: i128, form: fn(String) -> String) -> Option<Result<()>> {
-        // The library checks the range only of these two parts.
-        let (seconds, rest) =
-            (i64::try_from(nanoseconds / 1_000_000_000).ok()?, i32::try_from(nanoseconds % 1_000_000_000).ok()?);
-        let text = jiff::Timestamp::new(seconds, rest).ok()?.to_string();
+        let seconds = i64::try_from(nanoseconds / 1_000_000_000).ok()?;
+        let since_1970 = jiff::SignedDuration::new(seconds, i32::try_from(nanoseconds % 1_000_000_000).ok()?);
+        // The library's timestamps end before 9999-12-31, which programs use for "never".
+        let text = format!("{}Z", jiff::civil::date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since_1970).ok()?);
         Some(self.string(&form(text)))
     }
 

@@ -6,6 +6,7 @@
 //! registry.
 
 mod avro;
+mod decimal;
 mod files;
 mod frame;
 mod json;

@@ -1,6 +1,8 @@
 //! Compiles `.proto` files, and writes their messages as JSON. Fields keep the names of the schema, and those without
 //! presence are shown with their defaults, so that a filter finds them.
 
+mod editions;
+mod known_imports;
 mod options;
 
 use std::collections::BTreeMap;
@@ -11,10 +13,11 @@ use base64::prelude::BASE64_STANDARD;
 use protox::Compiler;
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
 use protox::prost::Message as _;
-use protox::prost_reflect::prost_types::FileDescriptorProto;
+use protox::prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use protox::prost_reflect::{DynamicMessage, FileDescriptor, Kind, MapKey, ReflectMessage as _, Value};
 
 use crate::Result;
+use crate::decimal::decimal;
 use crate::frame::{Frame, TypePath, take_long};
 use crate::json::{LIST, OBJECT, Writer};
 
@@ -31,16 +34,33 @@ struct Texts(BTreeMap<String, String>);
 
 impl FileResolver for Texts {
     fn open_file(&self, name: &str) -> std::result::Result<File, protox::Error> {
-        let text = self.0.get(name).ok_or_else(|| protox::Error::file_not_found(name))?;
+        let known = known_imports::text_of(name);
+        let text = self.0.get(name).or(known.as_ref()).ok_or_else(|| protox::Error::file_not_found(name))?;
         // Some serializers register a compiled file in base64, and some registries return it as it is.
         let compiled = BASE64_STANDARD.decode(text).ok().and_then(|it| FileDescriptorProto::decode(&it[..]).ok());
         let mut file = match compiled {
             Some(file) => FileDescriptorProto { name: Some(name.to_owned()), ..file },
-            None => File::from_source(name, text)?.file_descriptor_proto().clone(),
+            None => parse(name, text)?,
         };
         options::keep_plain(&mut file);
         Ok(File::from_file_descriptor_proto(file))
     }
+}
+
+fn parse(name: &str, text: &str) -> std::result::Result<FileDescriptorProto, protox::Error> {
+    let rewritten = editions::as_proto3(text);
+    let mut file = File::from_source(name, rewritten.as_deref().unwrap_or(text))?.file_descriptor_proto().clone();
+    if rewritten.is_some() {
+        editions::mark_presence(&mut file);
+    }
+    file.message_type.iter_mut().for_each(put_declared_types_first);
+    Ok(file)
+}
+
+/// A record names its type by its place among the types that the text declares. The parser adds one for each map.
+fn put_declared_types_first(message: &mut DescriptorProto) {
+    message.nested_type.sort_by_key(|nested| nested.options.as_ref().is_some_and(|options| options.map_entry()));
+    message.nested_type.iter_mut().for_each(put_declared_types_first);
 }
 
 impl Schema {
@@ -127,6 +147,11 @@ fn write_message(message: &DynamicMessage, out: &mut Writer) -> Result<()> {
     {
         return written;
     }
+    if kind.full_name() == "confluent.type.Decimal"
+        && let Some(number) = decimal_of(message)
+    {
+        return out.plain(number);
+    }
     out.within(OBJECT, |out| {
         for field in kind.fields().filter(|field| message.has_field(field) || !field.supports_presence()) {
             out.key(field.name())?;
@@ -138,6 +163,11 @@ fn write_message(message: &DynamicMessage, out: &mut Writer) -> Result<()> {
             count => out.key("(unknown fields)").and_then(|()| out.plain(count)),
         }
     })
+}
+
+fn decimal_of(message: &DynamicMessage) -> Option<String> {
+    let scale = message.get_field_by_name("scale")?.as_i32()?;
+    decimal(message.get_field_by_name("value")?.as_bytes()?, scale.try_into().ok()?)
 }
 
 fn write(value: &Value, kind: &Kind, out: &mut Writer) -> Result<()> {
@@ -190,7 +220,11 @@ mod tests {
         }"#;
 
     fn decode(bytes: &[u8]) -> Result<String> {
-        let schema = Schema::compile("a.proto", [("a.proto".to_owned(), FILE.to_owned())].into())?;
+        decode_with(FILE, bytes)
+    }
+
+    fn decode_with(file: &str, bytes: &[u8]) -> Result<String> {
+        let schema = Schema::compile("a.proto", [("a.proto".to_owned(), file.to_owned())].into())?;
         schema.decode(Frame::of(&[b"\0\0\0\0\x07", bytes].concat().into(), None).unwrap())
     }
 
@@ -200,6 +234,42 @@ mod tests {
         assert_eq!(decode(b"\x02\x02\x08\x11\x1a\x05\x0a\x01a\x10\x01\x22\x02\x08\x01").as_deref(), Ok(json));
         assert_eq!(decode(b"\x00\x0a\x00\x10\x01").as_deref(), Ok(r#"{"next":{},"(unknown fields)":1}"#));
         assert_eq!(decode(b"\x02\x04"), Err("it has no such message type".to_owned()));
+    }
+
+    #[test]
+    fn the_path_counts_the_type_of_a_map_only_if_the_text_declares_it() {
+        let declared = "repeated E tags = 1; message E { option map_entry = true; string key = 1; string value = 2; }";
+        let types = "message Paid { int32 paid = 1; } message Refund { int32 refunded = 1; }";
+        for (map, json) in [("map<string, string> tags = 1;", r#"{"refunded":5}"#), (declared, r#"{"paid":5}"#)] {
+            let file = format!(r#"syntax = "proto3"; message Event {{ {map} {types} }}"#);
+            assert_eq!(decode_with(&file, b"\x04\x00\x02\x08\x05").unwrap(), json);
+        }
+    }
+
+    #[test]
+    fn the_imports_that_serializers_leave_out_are_known() {
+        let names = "calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text \
+                     money month phone_number postal_address quaternion timeofday";
+        let imports: String = names.split(' ').map(|name| format!(r#"import "google/type/{name}.proto";"#)).collect();
+        let file = format!(
+            r#"syntax = "proto3"; {imports} import "confluent/meta.proto"; import "confluent/types/decimal.proto";
+            message A {{
+                confluent.type.Decimal total = 1 [(confluent.field_meta) = {{ params: [{{ key: "scale", value: "2" }}] }}];
+                google.type.Month month = 2;
+            }}"#
+        );
+        let json = decode_with(&file, b"\0\x0a\x06\x0a\x02\x04\xe2\x18\x02\x10\x0c");
+        assert_eq!(json.unwrap(), r#"{"total":12.50,"month":"DECEMBER"}"#);
+    }
+
+    #[test]
+    fn the_fields_of_an_edition_have_presence_unless_a_feature_says_otherwise() {
+        let fields = "int32 a = 1; int32 b = 2; int32 c = 3 [features.field_presence = IMPLICIT];";
+        let decode =
+            |option| decode_with(&format!("// ;\nedition = '2023'; {option} message A {{ {fields} }}"), b"\0\x08\x00");
+        assert_eq!(decode("").unwrap(), r#"{"a":0,"c":0}"#);
+        assert_eq!(decode("option features.field_presence = IMPLICIT;").unwrap(), r#"{"a":0,"b":0,"c":0}"#);
+        assert!(decode("option features.message_encoding = DELIMITED;").is_err());
     }
 
     #[test]
