@@ -3,6 +3,7 @@
 mod anywhere;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -165,7 +166,22 @@ async fn search(
         handle.holes().records(OffsetRange::new(marks.log_start, first)) > 0,
     );
     let most = found_max(request);
+    let saved = saved_before(handle, first);
+    answer.searched += saved.len() as u64;
     let mut found: Vec<v1::Record> = Vec::new();
+    let mut search_in = async |batches: Vec<Bytes>, first: Offset| {
+        let key = request.key.clone();
+        let id = request.message_id.clone();
+        let some = blocking(move || matching(batches, first, key.as_ref(), &id, ids)).await;
+        found.extend(some.map_err(|_| ApiError::shutting_down())??);
+        // Keeps only the newest, which come last, and one more than fits into an answer, to know whether there are
+        // more.
+        let fitting = fitting(found.iter().rev().map(prost::Message::encoded_len), ANSWER_BYTES);
+        let surplus = found.len().saturating_sub(most.min(fitting + 1));
+        found.drain(..surplus);
+        Ok::<(), ApiError>(())
+    };
+    search_in(saved, Offset::ZERO).await?;
     let mut from = first;
     while from < marks.committed {
         let some = ReadFrom { from, bytes_max: BYTES_MAX, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
@@ -174,17 +190,18 @@ async fn search(
             break;
         }
         from = read.next_offset;
-        let (key, id) = (request.key.clone(), request.message_id.clone());
-        let some = blocking(move || matching(read.batches, first, key.as_ref(), &id, ids)).await;
-        found.extend(some.map_err(|_| ApiError::shutting_down())??);
-        // Keeps only the newest, which come last, and one more than fits into an answer, to know whether there are
-        // more.
-        let fitting = fitting(found.iter().rev().map(prost::Message::encoded_len), ANSWER_BYTES);
-        let surplus = found.len().saturating_sub(most.min(fitting + 1));
-        found.drain(..surplus);
+        search_in(read.batches, first).await?;
     }
     found.reverse();
     Ok(found)
+}
+
+/// Returns the copies that queues have saved of their unfinished messages before an offset, in order. Each is a batch.
+fn saved_before(handle: &PartitionHandle, end: Offset) -> Vec<Bytes> {
+    let image = handle.queues().image();
+    let saved = image.queues().flat_map(|(_, queue)| queue.retained_in(OffsetRange::new(Offset::ZERO, end)));
+    let by_offset: BTreeMap<Offset, &Bytes> = saved.collect();
+    by_offset.into_values().cloned().collect()
 }
 
 fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str, ids: Ids) -> Result<Vec<v1::Record>> {
