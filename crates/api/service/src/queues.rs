@@ -37,6 +37,7 @@ mod restart;
 mod roles;
 mod room;
 mod router;
+mod selection;
 mod settings;
 mod setup;
 mod status;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use highwater_client::{Client, PartitionId, Position, ReadError, ReadRecord};
-use highwater_notation::condition::Condition;
+use highwater_notation::condition::{Condition, RecordParts};
 use highwater_types::TopicName;
 
 use crate::args::ConnectArgs;
@@ -58,8 +58,8 @@ pub(crate) struct ConsumeArgs {
     /// Where to stop: before this offset or @TIME
     #[arg(long, value_name = "POSITION", value_parser = parse_position, conflicts_with_all = ["group", "exit_at_end"])]
     until: Option<Position>,
-    /// Only records that match: key=KEY, header.NAME=VALUE, value~TEXT or .FIELD=VALUE, also with !=, < and >; may be
-    /// repeated
+    /// Only records that match, such as key=anna, header.NAME=VALUE, value~TEXT, or '.total>=100 and not .status="paid"';
+    /// may be repeated
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "group")]
     conditions: Vec<Condition>,
     /// Read from the first record that the topic still has, which is the default
@@ -217,7 +217,8 @@ impl Printer {
         // A key that is decoded to a string is compared without its quotes.
         let text = decoded.key.as_deref().and_then(|json| serde_json::from_str::<String>(json).ok());
         let compared = text.as_deref().map(str::as_bytes).or(key);
-        if !self.conditions.iter().all(|condition| condition.holds(compared, value, headers())) {
+        let parts = std::cell::LazyCell::new(|| RecordParts::new(compared, value, headers()));
+        if !self.conditions.iter().all(|condition| condition.holds(&parts)) {
             self.tell_of_bytes(value);
             return;
         }

@@ -13,9 +13,10 @@ mod show;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, DeadFilter, DeadMessage, DeadPages, OffsetRange};
+use highwater_notation::condition::{DeadTest, parse_offsets};
 
 use self::change::{Change, ChangeArgs};
-use self::filter::{Condition, combine, parse_condition, parse_offsets};
+use self::filter::{Condition, combine, parse_condition};
 use crate::args::OnCluster;
 use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, OutputForm};
@@ -23,10 +24,11 @@ use crate::queue::{QueueArg, QueueName};
 use crate::schemas::SchemaArgs;
 
 const WHERE: &str = "\
-Conditions, which may be combined:
+Conditions, which may be combined with and, or, not and parentheses:
   reason~TEXT        the reason of the last failed attempt contains TEXT
   pattern=REASON     that reason is REASON, apart from numbers and ids (*)
   key=KEY            the message has this key
+  .total>100         a field of its JSON; also header.NAME=VALUE and value~TEXT
   died-in=QUEUE      in a dead-letter queue: it came from this queue
   cause=CAUSE        attempts (failed too often), rejected, or expired
   age>1h, age<2d     dead for at least, or at most, this long
@@ -111,9 +113,9 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<DlqVerb>) -> Resu
     | DlqVerb::Show { dead: DeadArgs { selection, .. }, .. }
     | DlqVerb::Redrive(ChangeArgs { dead: DeadArgs { selection, .. }, .. })
     | DlqVerb::Drop(ChangeArgs { dead: DeadArgs { selection, .. }, .. })) = &verb;
-    let flags =
-        selection.partition.map(Condition::Partition).into_iter().chain(selection.offset.map(Condition::Offsets));
-    let filter = combine(selection.conditions.iter().cloned().chain(flags)).map_err(CliError::Usage)?;
+    let flags = selection.partition.map(DeadTest::Partition).into_iter().chain(selection.offset.map(DeadTest::Offsets));
+    let filter =
+        combine(selection.conditions.iter().cloned().chain(flags.map(Condition::from))).map_err(CliError::Usage)?;
     let admin = connect.admin().await?;
     let queue = match &verb {
         DlqVerb::List { topic: None, output, .. } => return list::overview(&admin, None, output.output).await,

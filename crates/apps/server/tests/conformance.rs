@@ -21,6 +21,7 @@ mod policies;
 mod promises;
 mod queue_groups;
 mod random;
+mod selections;
 mod spans;
 mod sqs_queues;
 mod streams;

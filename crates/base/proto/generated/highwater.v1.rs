@@ -8426,6 +8426,10 @@ pub struct DeadFilter {
     /// Only these offsets, in ascending order.
     #[prost(int64, repeated, tag = "42")]
     pub offsets: ::prost::alloc::vec::Vec<i64>,
+    /// Conditions as `highwater dlq --where` takes them, all of which must hold. Send them only to a cluster at feature
+    /// level 20 or above: an older node ignores this field.
+    #[prost(string, repeated, tag = "43")]
+    pub conditions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListDeadRequest {
@@ -12779,8 +12783,8 @@ pub struct ReplayRequest {
     /// The first position that is not replayed. Absent: the end of each partition at the first request.
     #[prost(message, optional, tag = "5")]
     pub until: ::core::option::Option<Position>,
-    /// Conditions, all of which must hold: key=KEY, header.NAME=VALUE, value~TEXT, or .FIELD=VALUE for JSON. The
-    /// comparisons are =, !=, ~ (contains), < and >.
+    /// Conditions, all of which must hold, such as `key=anna` or `.total >= 100 and header.type != "test"`. All but a
+    /// single comparison without quotes need feature level 20.
     #[prost(string, repeated, tag = "6")]
     pub conditions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Messages with these endings are replayed besides the acked ones.
@@ -12807,6 +12811,11 @@ pub struct ReplayRequest {
 pub struct ReplayCursor {
     #[prost(message, repeated, tag = "1")]
     pub ranges: ::prost::alloc::vec::Vec<ReplayRange>,
+    /// The times of the first request. Records with timestamps outside of them are passed over.
+    #[prost(int64, optional, tag = "2")]
+    pub from_ms: ::core::option::Option<i64>,
+    #[prost(int64, optional, tag = "3")]
+    pub until_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplayRange {

@@ -22,6 +22,7 @@
 //! | 17 | policies, further exchange types and queue arguments, SNS subscriptions over HTTP |
 //! | 18 | streams with ids, erased records, assigned messages, notes of partitions, channels |
 //! | 19 | mirrors |
+//! | 20 | the grammar of conditions, and replays that compare each timestamp |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -76,7 +77,9 @@ impl FeatureLevel {
     pub const EIGHTEEN: Self = Self::new(18);
     /// Mirrors.
     pub const NINETEEN: Self = Self::new(19);
+    /// The grammar of conditions, and replays that compare each timestamp. Nothing new is stored.
+    pub const CONDITIONS: Self = Self::new(20);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::NINETEEN;
+    pub const NEWEST: Self = Self::CONDITIONS;
 }

@@ -69,18 +69,24 @@ fn ending(name: &str) -> Result<MessageEnding> {
     }
 }
 
+/// Writes the ranges, and then `@FROM@UNTIL` if the replay has times.
 pub(crate) fn cursor_text(cursor: &v1::ReplayCursor) -> String {
-    list(cursor.ranges.iter().map(|it| format!("{}:{}-{}", it.partition, it.start, it.end)))
+    let ranges = list(cursor.ranges.iter().map(|it| format!("{}:{}-{}", it.partition, it.start, it.end)));
+    if cursor.from_ms.or(cursor.until_ms).is_none() {
+        return ranges;
+    }
+    format!("{ranges}@{}@{}", cursor.from_ms.unwrap_or(i64::MIN), cursor.until_ms.unwrap_or(i64::MAX))
 }
 
 fn parse_cursor(text: &str) -> Result<v1::ReplayCursor> {
+    let invalid = || Problem::invalid("cursor must be the 'next' of an answer");
     let range = |text: &str| {
         let (partition, (start, end)) =
             text.split_once(':').and_then(|(partition, rest)| Some((partition, rest.split_once('-')?)))?;
         Some(v1::ReplayRange { partition: partition.parse().ok()?, start: start.parse().ok()?, end: end.parse().ok()? })
     };
-    let ranges = text.split(',').map(range).collect::<Option<_>>();
-    ranges
-        .map(|ranges| v1::ReplayCursor { ranges })
-        .ok_or_else(|| Problem::invalid("cursor must be the 'next' of an answer"))
+    let mut parts = text.splitn(3, '@');
+    let ranges = parts.next().unwrap_or_default().split(',').map(range).collect::<Option<_>>().ok_or_else(invalid)?;
+    let mut next_time = || parts.next().map(str::parse).transpose().map_err(|_| invalid());
+    Ok(v1::ReplayCursor { ranges, from_ms: next_time()?, until_ms: next_time()? })
 }

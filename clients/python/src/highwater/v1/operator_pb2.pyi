@@ -114,10 +114,14 @@ class ReplayRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., until: _Optional[_Union[_read_pb2.Position, _Mapping]] = ..., conditions: _Optional[_Iterable[str]] = ..., endings: _Optional[_Iterable[_Union[_queue_pb2.MessageEnding, str]]] = ..., messages_max: _Optional[int] = ..., rate: _Optional[int] = ..., validate_only: bool = ..., cursor: _Optional[_Union[ReplayCursor, _Mapping]] = ..., time_ms_max: _Optional[int] = ..., **kwargs) -> None: ...
 
 class ReplayCursor(_message.Message):
-    __slots__ = ("ranges",)
+    __slots__ = ("ranges", "from_ms", "until_ms")
     RANGES_FIELD_NUMBER: _ClassVar[int]
+    FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
     ranges: _containers.RepeatedCompositeFieldContainer[ReplayRange]
-    def __init__(self, ranges: _Optional[_Iterable[_Union[ReplayRange, _Mapping]]] = ...) -> None: ...
+    from_ms: int
+    until_ms: int
+    def __init__(self, ranges: _Optional[_Iterable[_Union[ReplayRange, _Mapping]]] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ...) -> None: ...
 
 class ReplayRange(_message.Message):
     __slots__ = ("partition", "start", "end")

@@ -780,7 +780,7 @@ class CancelResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class DeadFilter(_message.Message):
-    __slots__ = ("partition", "start", "end", "reason", "reason_is_pattern", "key", "dead_for_ms_min", "dead_for_ms_max", "cause", "died_in", "offsets")
+    __slots__ = ("partition", "start", "end", "reason", "reason_is_pattern", "key", "dead_for_ms_min", "dead_for_ms_max", "cause", "died_in", "offsets", "conditions")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
@@ -792,6 +792,7 @@ class DeadFilter(_message.Message):
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     DIED_IN_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     partition: int
     start: int
     end: int
@@ -803,7 +804,8 @@ class DeadFilter(_message.Message):
     cause: DeathCause
     died_in: str
     offsets: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., reason_is_pattern: bool = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ..., died_in: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+    conditions: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., reason_is_pattern: bool = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ..., died_in: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ..., conditions: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListDeadRequest(_message.Message):
     __slots__ = ("topic", "group", "filter", "messages_max", "with_records")

@@ -1,5 +1,6 @@
 //! Dead letters: lists them with their journals, whether they are a state of their queue or wait in a dead-letter queue.
 
+mod filter;
 mod search;
 
 use std::collections::BTreeMap;
@@ -7,14 +8,17 @@ use std::collections::BTreeMap;
 use futures_util::stream::{self, StreamExt as _};
 use highwater_groups::queue::GroupId;
 use highwater_metadata::Access;
+use highwater_notation::condition::{DeadCondition, DeadTest};
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Offset, Operation, TopicName};
 
+pub(super) use self::filter::conditions_of;
 pub(super) use self::search::waits;
 use super::Declared;
 use super::limits::{ANSWER_BYTES, Part, messages_max};
 use super::partitions::{CALLS_MAX, LedPartition};
 use super::records::read_by_offset;
+use super::selection::parse_conditions;
 use crate::management::printable;
 use crate::{ApiError, Result, Service};
 
@@ -134,8 +138,11 @@ impl Service {
     /// Returns a declared queue and the topics of its dead-letter queues, unless a filter excludes these.
     fn dead_letter_topics(&self, topic: &str, group: &str, filter: &v1::DeadFilter) -> Option<(Declared, Vec<String>)> {
         let image = self.router.image();
-        let names_place =
-            filter.partition.is_some() || filter.start.or(filter.end).is_some() || !filter.offsets.is_empty();
+        let is_of_place = |test: &DeadTest| matches!(test, DeadTest::Partition(_) | DeadTest::Offsets(_));
+        let names_place = filter.partition.is_some()
+            || filter.start.or(filter.end).is_some()
+            || !filter.offsets.is_empty()
+            || conditions_of(filter).iter().any(|condition| condition.requires(is_of_place));
         let follows = !names_place && self.may_ask_others() && image.feature_level() >= FeatureLevel::SIXTEEN;
         let queue = self.declared(topic, group).filter(|it| follows && ["", it.name()].contains(&&*filter.died_in))?;
         let targets = queue.dead_letter_queues(&image);
@@ -186,8 +193,11 @@ impl Service {
         Ok(())
     }
 
-    /// Refuses a filter that an older node would take for another one.
+    /// Refuses a filter that is invalid, or that an older node would take for another one.
     fn check_filter(&self, filter: &v1::DeadFilter) -> Result<()> {
+        if !parse_conditions::<DeadCondition>(&filter.conditions)?.is_empty() {
+            self.require(FeatureLevel::CONDITIONS, "selecting dead letters by this condition")?;
+        }
         if !filter.died_in.is_empty() || !filter.offsets.is_empty() {
             self.require(FeatureLevel::SIXTEEN, "selecting dead letters by their queue or by a list of offsets")?;
         }

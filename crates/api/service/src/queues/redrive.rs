@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use highwater_groups::queue::ranges::from_sorted;
 use highwater_groups::queue::{Answer, Command, GroupId};
+use highwater_notation::condition::{Cause, DeadTest};
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Offset, Timestamp};
 
@@ -131,8 +132,14 @@ impl Service {
 /// Refuses to drop messages that have expired into a dead-letter queue, unless the filter asks for them. Its workers may only
 /// be late, and the messages delayed jobs.
 fn check_no_job(found: &[(Offset, v1::MessageStatus)], filter: Option<&v1::DeadFilter>) -> Result<()> {
+    let chooses =
+        |test: &DeadTest| matches!(test, DeadTest::Cause(Cause::Expired) | DeadTest::Reason(_) | DeadTest::Offsets(_));
     let is_chosen = filter.is_some_and(|it| {
-        it.cause() == v1::DeathCause::Expired || !it.reason.is_empty() || it.end.is_some() || !it.offsets.is_empty()
+        it.cause() == v1::DeathCause::Expired
+            || !it.reason.is_empty()
+            || it.end.is_some()
+            || !it.offsets.is_empty()
+            || super::dead::conditions_of(it).iter().any(|condition| condition.requires(chooses))
     });
     let has_expired = |it: &v1::MessageStatus| it.death.is_some_and(|death| death.cause() == v1::DeathCause::Expired);
     match found.iter().find_map(|(_, it)| it.died_in.as_ref().filter(|_| has_expired(it) && !is_chosen)) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_broker::queues::{QueueError, is_for};
 use highwater_groups::queue::{Answer, Command, Ending, GroupId, Queue};
-use highwater_notation::condition::Condition;
+use highwater_notation::condition::{Condition, RecordParts};
 use highwater_proto::v1::position::{At, End};
 use highwater_proto::{methods, v1};
 use highwater_runtime::blocking;
@@ -20,13 +20,13 @@ use super::outcomes::mismatched;
 use super::partitions::{LedPartition, offset_of};
 use super::redrive::{CALL_TIME_MAX, step_at};
 use super::room::Room;
+use super::selection::parse_conditions;
 use super::status::ending_to_wire;
 use crate::{ApiError, Result, Service};
 
 /// The time after which a call begins no further step, unless its request names one.
 const CALL_TIME_DEFAULT: Duration = Duration::from_secs(1);
 const RECORDS_AT_ONCE: usize = 5_000;
-const CONDITIONS_MAX: usize = 16;
 /// The pause after a step for which the queue had no room.
 const FULL_PAUSE: Duration = Duration::from_millis(100);
 
@@ -39,12 +39,48 @@ enum Verdict {
     OtherEnding,
 }
 
+/// The timestamps that a replay selects, in milliseconds.
+#[derive(Clone, Copy)]
+struct TimeSpan {
+    from_ms: Option<i64>,
+    until_ms: Option<i64>,
+}
+
+impl TimeSpan {
+    /// Prefers the times of the cursor, because those of a request may be relative. An older client drops them from it.
+    fn of(request: &v1::ReplayRequest) -> Self {
+        let time = |position: Option<v1::Position>| match position?.at? {
+            At::TimestampMs(ms) => Some(ms),
+            _ => None,
+        };
+        let cursor = request.cursor.as_ref();
+        Self {
+            from_ms: cursor.and_then(|cursor| cursor.from_ms).or(time(request.from)),
+            until_ms: cursor.and_then(|cursor| cursor.until_ms).or(time(request.until)),
+        }
+    }
+
+    fn contains(self, record: &Record) -> bool {
+        let ms = record.timestamp.as_ms();
+        self.from_ms.is_none_or(|from| from <= ms) && self.until_ms.is_none_or(|until| ms < until)
+    }
+
+    const fn cursor(self, ranges: Vec<v1::ReplayRange>) -> v1::ReplayCursor {
+        v1::ReplayCursor { ranges, from_ms: self.from_ms, until_ms: self.until_ms }
+    }
+}
+
 impl Service {
     /// Continues or begins a replay.
     pub(crate) async fn replay(&self, mut request: v1::ReplayRequest) -> Result<v1::ReplayResponse> {
         self.require(FeatureLevel::SIXTEEN, "a replay")?;
         self.check_history(&request.topic, &request.group)?;
-        let (conditions, mut done) = (conditions_of(&request.conditions)?, v1::ReplayResponse::default());
+        let conditions: Vec<Condition> = parse_conditions(&request.conditions)?;
+        if !conditions.iter().all(Condition::is_simple) {
+            self.require(FeatureLevel::CONDITIONS, "a condition with quotes or several comparisons")?;
+        }
+        let span = TimeSpan::of(&request);
+        let mut done = v1::ReplayResponse::default();
         let mut ranges = match request.cursor.take() {
             Some(cursor) => cursor.ranges,
             None => self.replay_ranges(&request, &mut done).await?,
@@ -61,9 +97,9 @@ impl Service {
             .copied()
             .filter(|_| left > 0 && self.clock.instant() < deadline && !self.shutdown.is_requested())
         {
-            let (started, cursor) = (self.clock.instant(), Some(v1::ReplayCursor { ranges: vec![range] }));
+            let started = self.clock.instant();
             let part = &v1::ReplayRequest {
-                cursor,
+                cursor: Some(span.cursor(vec![range])),
                 rate: 0,
                 time_ms_max: 0,
                 messages_max: step_at(rate).min(left),
@@ -88,7 +124,7 @@ impl Service {
                 sleep_until(started + Duration::from_secs(step.messages) / rate).await;
             }
         }
-        Ok(v1::ReplayResponse { next: (!ranges.is_empty()).then_some(v1::ReplayCursor { ranges }), ..done })
+        Ok(v1::ReplayResponse { next: (!ranges.is_empty()).then(|| span.cursor(ranges)), ..done })
     }
 
     /// Returns the offsets between the positions of a request, and notes if the log begins later than that asks.
@@ -104,6 +140,10 @@ impl Service {
         {
             return Err(ApiError::invalid("the end of a replay must come after its start, and is not included"));
         }
+        // Producers set the timestamps, so a record of the span may follow any newer one. An older leader does not compare
+        // them, and would replay all that it reads.
+        let compares_times = self.router.image().feature_level() >= FeatureLevel::CONDITIONS;
+        let until = if compares_times && matches!(until, At::TimestampMs(_)) { At::End(End {}) } else { until };
         self.queue_config(&request.topic, &GroupId::new(&request.group)?)
             .await?
             .ok_or_else(|| unknown_group(&request.group))?;
@@ -147,7 +187,8 @@ impl LedPartition {
         let (mut records, searched) = self.handle.records_within(&offsets, ANSWER_BYTES, Duration::MAX).await?;
         let mut next =
             offsets.get(searched).copied().or(offsets.last().map(|last| last.saturating_add(1))).unwrap_or(Offset::MAX);
-        records.retain(|record| is_for(record, &request.topic, &group));
+        let span = TimeSpan::of(request);
+        records.retain(|record| span.contains(record) && is_for(record, &request.topic, &group));
         let matched = blocking(move || records.into_iter().map(|it| (meets(&it, &conditions), it)).collect::<Vec<_>>());
         let declared = service.declared(&request.topic, &request.group).filter(|_| !request.validate_only);
         let (mut room, mut done) =
@@ -177,7 +218,7 @@ impl LedPartition {
             |wanted| verdicts.iter().filter(|(offset, verdict)| *offset < next && *verdict == wanted).count() as u64;
         let rest = v1::ReplayRange { start: next.to_wire(), ..range };
         Ok(v1::ReplayResponse {
-            next: (next < wanted.end).then(|| v1::ReplayCursor { ranges: vec![rest] }),
+            next: (next < wanted.end).then(|| span.cursor(vec![rest])),
             unmatched: count(Verdict::Unmatched),
             unfinished: count(Verdict::Unfinished),
             other_endings: count(Verdict::OtherEnding),
@@ -196,18 +237,8 @@ fn verdict(queue: &Queue, offset: Offset, request: &v1::ReplayRequest) -> Verdic
 }
 
 fn meets(record: &Record, conditions: &[Condition]) -> bool {
-    let headers = || record.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref()));
-    conditions.iter().all(|condition| condition.holds(record.key.as_deref(), record.value.as_deref(), headers()))
-}
-
-fn conditions_of(texts: &[String]) -> Result<Vec<Condition>> {
-    if texts.len() > CONDITIONS_MAX {
-        return Err(ApiError::invalid(format!("a replay takes at most {CONDITIONS_MAX} conditions")));
-    }
-    let parse = |text: &String| {
-        text.parse().map_err(|forms| ApiError::invalid(format!("{text:?} is not a condition: {forms}")))
-    };
-    texts.iter().map(parse).collect()
+    let parts = RecordParts::of(record);
+    conditions.iter().all(|condition| condition.holds(&parts))
 }
 
 fn unknown_group(group: &str) -> ApiError {

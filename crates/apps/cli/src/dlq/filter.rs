@@ -1,75 +1,30 @@
-//! The conditions that select dead messages, as users write them: `--where reason~TEXT`, `age>1h` and so on.
+//! Turns the conditions of `--where` into a filter for dead messages.
 //!
-//! Invariant: each kind of condition occurs once. Two contradicting conditions would match nothing, and the user would
-//! not see why.
+//! A single comparison becomes a field of the filter if there is one, because older nodes understand that too.
+//!
+//! Invariant: each field is set once. Two contradicting conditions would match nothing, and the user would not see why.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use highwater_client::{DeadFilter, DeathCause, Offset, OffsetRange, PartitionId};
+use highwater_client::{DeadFilter, DeathCause, PartitionId};
+use highwater_notation::condition::{Cause, ConditionError, DeadCondition, DeadTest};
 
-use crate::queue::status::CAUSES;
-use crate::text::parse_duration;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
-    Reason(String),
-    Pattern(String),
-    Key(String),
-    DiedIn(String),
-    Cause(DeathCause),
-    OlderThan(Duration),
-    YoungerThan(Duration),
-    Offsets(OffsetRange),
-    Partition(u32),
+/// A valid condition.
+#[derive(Clone, Debug)]
+pub(crate) struct Condition {
+    text: String,
+    only_test: Option<DeadTest>,
 }
 
-pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
-    const FORMS: &str = "expected reason~TEXT, pattern=REASON, key=KEY, died-in=QUEUE, cause=attempts|rejected|expired, age>SPAN, \
-                         age<SPAN, offset=A..B or partition=P";
-    let (name, condition) = text.split_at(text.find(['~', '=', '<', '>']).ok_or(FORMS)?);
-    // Each of these signs is one byte.
-    let (sign, value) = condition.split_at(1);
-    match (name.trim(), sign) {
-        ("reason", "~") if !value.is_empty() => Ok(Condition::Reason(value.to_owned())),
-        ("pattern", "=") if !value.is_empty() => Ok(Condition::Pattern(value.to_owned())),
-        ("key", "=") => Ok(Condition::Key(value.to_owned())),
-        ("died-in", "=") if !value.is_empty() => Ok(Condition::DiedIn(value.to_owned())),
-        ("cause", "=") => {
-            let cause =
-                CAUSES.value(value.trim()).ok_or_else(|| "cause must be attempts, rejected or expired".to_owned());
-            cause.map(Condition::Cause)
-        }
-        // `age>=1h` means the same as `age>1h`.
-        ("age", ">") => parse_duration(value.strip_prefix('=').unwrap_or(value).trim()).map(Condition::OlderThan),
-        ("age", "<") => parse_duration(value.strip_prefix('=').unwrap_or(value).trim()).map(Condition::YoungerThan),
-        ("offset", "=") => parse_offsets(value.trim()).map(Condition::Offsets),
-        ("partition", "=") => {
-            let number = value.trim().parse().map_err(|_| "partition must be a number, starting at 0".to_owned());
-            number.map(Condition::Partition)
-        }
-        _ => Err(FORMS.to_owned()),
+impl From<DeadTest> for Condition {
+    fn from(test: DeadTest) -> Self {
+        Self { text: String::new(), only_test: Some(test) }
     }
 }
 
-/// Parses `A..B`, `A..`, `..B` or `A`.
-pub(super) fn parse_offsets(text: &str) -> Result<OffsetRange, String> {
-    let offset = |text: &str| {
-        text.parse()
-            .ok()
-            .and_then(Offset::new)
-            .ok_or_else(|| format!("{text:?} is not an offset; use a number or a range, as in 100, 100.. or 100..200"))
-    };
-    let Some((start, end)) = text.split_once("..") else {
-        let start = offset(text)?;
-        return Ok(OffsetRange::new(start, start.saturating_add(1)));
-    };
-    let start = if start.is_empty() { Offset::ZERO } else { offset(start)? };
-    let end = if end.is_empty() { Offset::MAX } else { offset(end)? };
-    if start >= end {
-        return Err(format!("the range {text} is empty; its end is exclusive"));
-    }
-    Ok(OffsetRange::new(start, end))
+pub(super) fn parse_condition(text: &str) -> Result<Condition, ConditionError> {
+    let only_test = text.parse::<DeadCondition>()?.only_test().cloned();
+    Ok(Condition { text: text.to_owned(), only_test })
 }
 
 /// Combines all conditions into a filter.
@@ -77,27 +32,41 @@ pub(super) fn combine(conditions: impl Iterator<Item = Condition>) -> Result<Dea
     let mut seen = BTreeSet::new();
     let mut filter = DeadFilter::new();
     for condition in conditions {
-        let (what, combined) = match condition {
-            Condition::Reason(text) => ("reason", filter.reason(text)),
-            Condition::Pattern(text) => ("reason", filter.pattern(text)),
-            Condition::Key(key) => ("key", filter.key(key)),
-            Condition::DiedIn(queue) => ("queue", filter.died_in(queue)),
-            Condition::Cause(cause) => ("cause", filter.cause(cause)),
-            Condition::OlderThan(age) => ("minimum age", filter.dead_for_at_least(age)),
-            Condition::YoungerThan(age) => ("maximum age", filter.dead_for_at_most(age)),
-            Condition::Offsets(offsets) => ("offset", filter.offsets(offsets)),
-            Condition::Partition(partition) => ("partition", filter.partition(PartitionId::new(partition))),
+        filter = match condition.only_test.and_then(|test| with_field(filter.clone(), test)) {
+            Some((field, _)) if !seen.insert(field) => {
+                return Err(format!("there are two conditions for the {field}; join them with 'and' or 'or'"));
+            }
+            Some((_, combined)) => combined,
+            None => filter.condition(condition.text),
         };
-        if !seen.insert(what) {
-            return Err(format!("there are two conditions for the {what}; all conditions must hold, so give only one"));
-        }
-        filter = combined;
     }
     Ok(filter)
 }
 
+/// Sets the field that expresses a test, and returns its name.
+fn with_field(filter: DeadFilter, test: DeadTest) -> Option<(&'static str, DeadFilter)> {
+    Some(match test {
+        DeadTest::Reason(text) => ("reason", filter.reason(text)),
+        DeadTest::Pattern(text) => ("reason", filter.pattern(text)),
+        DeadTest::Record(test) => ("key", filter.key(test.exact_key()?.to_owned())),
+        DeadTest::DiedIn(queue) => ("queue", filter.died_in(queue)),
+        DeadTest::Cause(Cause::Attempts) => ("cause", filter.cause(DeathCause::Attempts)),
+        DeadTest::Cause(Cause::Rejected) => ("cause", filter.cause(DeathCause::Rejected)),
+        DeadTest::Cause(Cause::Expired) => ("cause", filter.cause(DeathCause::Expired)),
+        DeadTest::OlderThan(age) => ("minimum age", filter.dead_for_at_least(age)),
+        DeadTest::YoungerThan(age) => ("maximum age", filter.dead_for_at_most(age)),
+        DeadTest::Offsets(offsets) => ("offset", filter.offsets(offsets)),
+        DeadTest::Partition(partition) => ("partition", filter.partition(PartitionId::new(partition))),
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use highwater_client::{Offset, OffsetRange};
+    use highwater_notation::condition::parse_offsets;
+
     use super::*;
 
     fn filter(conditions: &[&str]) -> Result<DeadFilter, String> {
@@ -141,11 +110,14 @@ mod tests {
 
     #[test]
     fn what_is_no_condition_is_refused_with_what_would_do() {
-        for text in ["", "reason", "reason=x", "reason~", "age=1h", "value=x", "key>1"] {
-            assert!(parse_condition(text).unwrap_err().contains("reason~TEXT"), "{text}");
+        for text in ["reason=x", "reason~", "age=1h", "worker=x"] {
+            assert!(parse_condition(text).unwrap_err().reason.contains("reason~TEXT"), "{text}");
         }
-        assert!(parse_condition("cause=bad luck").unwrap_err().contains("rejected"));
-        assert!(parse_condition("age>soon").unwrap_err().contains("\"soon\""));
+        for text in ["", "reason"] {
+            assert!(parse_condition(text).unwrap_err().reason.contains("expected a comparison"), "{text}");
+        }
+        assert!(parse_condition("cause=bad luck").unwrap_err().reason.contains("rejected"));
+        assert!(parse_condition("age>soon").unwrap_err().reason.contains("\"soon\""));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::pin::pin;
 
 use clap::Args;
 use highwater_client::{Admin, Ending, PartitionId, Position, Replay, ReplayPass, Replayed};
-use highwater_notation::condition::Condition;
+use highwater_notation::condition::{Condition, ConditionError};
 use serde_json::json;
 
 use super::{QueueArg, QueueName};
@@ -43,8 +43,8 @@ pub(crate) struct ReplayArgs {
     /// The first position that is not replayed [default: the end]
     #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true)]
     until: Option<Position>,
-    /// Only messages that match: key=KEY, header.NAME=VALUE, value~TEXT or .FIELD=VALUE for JSON, also with !=, < and >;
-    /// may be repeated
+    /// Only messages that match, such as key=anna, header.NAME=VALUE, value~TEXT, or for JSON
+    /// '.total>=100 and not .status="paid"'; may be repeated
     #[arg(long = "where", value_name = "CONDITION", value_parser = checked_condition)]
     conditions: Vec<String>,
     /// Also messages that ended without an ack
@@ -66,7 +66,7 @@ pub(crate) struct ReplayArgs {
     output: OutputArgs,
 }
 
-fn checked_condition(text: &str) -> Result<String, &'static str> {
+fn checked_condition(text: &str) -> Result<String, ConditionError> {
     text.parse::<Condition>().map(|_| text.to_owned())
 }
 
@@ -78,6 +78,9 @@ pub(super) async fn run(admin: &Admin, args: ReplayArgs) -> Result<(), CliError>
     replay = args.include.iter().copied().fold(replay, Replay::include);
     replay = args.rate.into_iter().fold(replay, Replay::rate);
     let (queue, mut done) = (args.queue.resolve(admin).await?, Replayed::default());
+    if !args.conditions.iter().flat_map(|text| text.parse()).all(|condition: Condition| condition.is_simple()) {
+        admin.check_conditions().await.about(&queue)?;
+    }
     let pass = admin.replay(queue.topic.as_str(), &queue.group, replay).about(&queue)?;
     let ended = take_steps(pass, &queue, &args, &mut done).await;
     if ended.is_err() && done.messages > 0 && !args.dry_run {

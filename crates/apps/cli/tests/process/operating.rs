@@ -33,6 +33,7 @@ fn a_queue_is_replayed_by_its_name_and_a_seek_is_refused() {
     assert_eq!(work(), "");
     refused(&run("queue replay billing --from @-1d --until @-2h"), 3, &["no message to replay"]);
     refused(&run("queue replay billing --from start --where total"), 2, &["--where"]);
+    assert_eq!(json(r#"queue replay billing --from start --where .total!="50" --dry-run"#)["messages"], 2);
     assert_eq!(json("queue replay orders --from start --until 2 --where .total>9")["messages"], 1);
     assert_eq!(work().trim(), r#"{"total":50}"#);
     assert_eq!(run("consume orders --from 1 --until 2").ok().text(), "{\"total\":50}\n");

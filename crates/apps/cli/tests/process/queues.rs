@@ -62,6 +62,9 @@ fn what_keeps_failing_is_dead_with_its_history_and_comes_back_when_it_is_redrive
     let by_pattern = fixture.text(&["dlq", "drop", "jobs", "--group", "g", "--where", "pattern=no paper for job *"]);
     assert!(by_pattern.contains("would drop 2 messages"), "{by_pattern}");
     assert!(fixture.text(&["dlq", "list", "g", "--where", "reason~job 7"]).contains("no paper for job 7"));
+    for (condition, count) in [("key=7 or key='17'", 2), ("reason~paper and not value~17", 1), ("cause!=attempts", 0)] {
+        assert_eq!(fixture.json(&["dlq", "drop", "g", "--where", condition])["messages"], count, "{condition}");
+    }
 
     let redrive = ["dlq", "redrive", "jobs", "--group", "g", "--where", "reason~no paper for job 7"];
     assert!(fixture.text(&redrive).contains("would redrive 1 message;"));

@@ -27,7 +27,7 @@ use tokio::runtime::{Builder, Handle, RngSeed, Runtime};
 
 /// The value of `data.free_bytes_min`.
 pub(super) const FLOOR_BYTES: u64 = 16 << 20;
-const START_MS: i64 = 1_700_000_000_000;
+pub(super) const START_MS: i64 = 1_700_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Power {

@@ -24,6 +24,9 @@ pub(super) struct DeadOptions {
     max: Option<u32>,
     /// Only messages that died in the queue with this name.
     died_in: Option<String>,
+    /// A condition, such as `cause=rejected and .total>100`.
+    #[serde(rename = "where")]
+    condition: Option<String>,
     /// The `next` of the previous answer.
     cursor: Option<String>,
 }
@@ -128,10 +131,14 @@ pub(super) async fn list_dead(
     Named(queue): Named,
     Query(options): Query<DeadOptions>,
 ) -> Result<Response> {
-    let (QueuePath { topic, group }, DeadOptions { reason, key, partition, from, max, died_in, cursor }) =
-        (queue, options);
-    let filter =
-        Some(v1::DeadFilter { start: from, died_in: died_in.unwrap_or_default(), ..filter(reason, key, partition) });
+    let QueuePath { topic, group } = queue;
+    let DeadOptions { reason, key, partition, from, max, died_in, condition, cursor } = options;
+    let filter = Some(v1::DeadFilter {
+        start: from,
+        conditions: Vec::from_iter(condition),
+        died_in: died_in.unwrap_or_default(),
+        ..filter(reason, key, partition)
+    });
     let parse =
         |text: String| parse_place(&text).ok_or_else(|| Problem::invalid("cursor must be the 'next' of an answer"));
     let (messages_max, from) = (count(max, 100, 500)?, cursor.map(parse).transpose()?);
@@ -157,6 +164,9 @@ pub(super) struct Selection {
     offset: Option<i64>,
     /// Only messages that died in the queue with this name.
     died_in: Option<String>,
+    /// Conditions, such as `cause=rejected and .total>100`.
+    #[serde(default, rename = "where")]
+    conditions: Vec<String>,
     /// The most messages.
     max: Option<u32>,
     /// The maximum number of messages per second. The request then takes up to 25 seconds.
@@ -204,7 +214,7 @@ pub(super) async fn drop_dead(
 }
 
 async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection: Selection) -> Result<Json<Moved>> {
-    let Selection { reason, key, partition, offset, died_in, max, rate, dry_run } = selection;
+    let Selection { reason, key, partition, offset, died_in, conditions, max, rate, dry_run } = selection;
     if rate == Some(0) {
         return Err(Problem::invalid("rate must be at least 1"));
     }
@@ -216,6 +226,7 @@ async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection:
         filter: Some(v1::DeadFilter {
             start: offset,
             end,
+            conditions,
             died_in: died_in.unwrap_or_default(),
             ..filter(reason, key, partition)
         }),

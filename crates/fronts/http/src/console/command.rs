@@ -1,5 +1,6 @@
 //! The command lines that pages show.
 
+use highwater_notation::condition::comparison_text;
 use highwater_proto::v1;
 
 use super::escapes;
@@ -69,8 +70,8 @@ impl Command {
     pub(super) fn conditions(self, filter: &v1::DeadFilter) -> Self {
         let reason = match filter.reason.as_str() {
             "" => String::new(),
-            pattern if filter.reason_is_pattern => format!("pattern={pattern}"),
-            text => format!("reason~{text}"),
+            pattern if filter.reason_is_pattern => comparison_text("pattern=", pattern),
+            text => comparison_text("reason~", text),
         };
         let cause = if filter.cause() == v1::DeathCause::Expired { "cause=expired" } else { "" };
         self.option("where", &reason).option("where", cause)

@@ -90,7 +90,7 @@ impl DeadSearch {
     ) -> Result<FoundDead> {
         let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
         let (deadline, mut from) = (client.clock().instant() + time_limit, parse_place(&self.cursor));
-        let (needle, mut found, mut found_bytes) = (Needle::new(&self.search), FoundDead::default(), 0);
+        let (needle, mut found, mut found_bytes) = (Needle::new(&self.search)?, FoundDead::default(), 0);
         loop {
             let listed = client
                 .list_dead(v1::ListDeadRequest { from, ..self.request(self.reasons.filter(), STEP, true) })

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
-use highwater_notation::condition::Condition;
+use highwater_notation::condition::{Condition, RecordParts};
 use highwater_proto::v1;
 use highwater_service::queues::ids::has_id;
 use memchr::memmem::Finder;
 
 use super::escapes::unescaped;
+use crate::problem::{Problem, Result};
 
 /// How often escapes are replaced: JSON in a string of other JSON has them twice.
 const LEVELS_MAX: usize = 3;
@@ -15,8 +16,8 @@ const LEVELS_MAX: usize = 3;
 pub(super) struct Needle {
     finder: Finder<'static>,
     text: String,
-    /// Set if the text is a condition on a field, such as `.total>100`.
-    pub(super) field: Option<Condition>,
+    /// Set if the text is a condition, such as `.total>100`.
+    pub(super) condition: Option<Condition>,
 }
 
 fn lowercase(text: &str) -> String {
@@ -25,9 +26,27 @@ fn lowercase(text: &str) -> String {
 }
 
 impl Needle {
-    pub(super) fn new(text: &str) -> Self {
-        let field = text.parse().ok().filter(Condition::is_of_field);
-        Self { finder: Finder::new(lowercase(text).as_bytes()).into_owned(), text: text.trim().to_owned(), field }
+    /// Refuses a text that begins like a comparison of a field, but is no condition. It would silently find nothing.
+    pub(super) fn new(text: &str) -> Result<Self> {
+        let start = text.trim_start_matches(['(', ' ']);
+        let is_meant_as_condition = start.starts_with('.') && start.contains(['=', '<', '>', '~']);
+        let condition = match text.trim().parse() {
+            Ok(condition) => Some(condition),
+            Err(error) if is_meant_as_condition => {
+                return Err(Problem::invalid(format!(
+                    "the search is not a condition: {error}; to search for this text, write value~'TEXT'"
+                )));
+            }
+            Err(_) => None,
+        };
+        let finder = Finder::new(lowercase(text).as_bytes()).into_owned();
+        Ok(Self { finder, text: text.trim().to_owned(), condition })
+    }
+
+    fn is_met_by(&self, record: &v1::Record) -> bool {
+        let Some(condition) = &self.condition else { return false };
+        let headers = record.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref()));
+        condition.holds(&RecordParts::new(record.key.as_deref(), record.value.as_deref(), headers))
     }
 
     /// Returns whether the key, the value or a header of a record has the text, or it meets the condition.
@@ -37,7 +56,7 @@ impl Needle {
         let value = record.value.as_deref();
         self.finder.needle().is_empty()
             || parts.any(|part| self.is_in(part))
-            || self.field.as_ref().is_some_and(|field| field.holds(None, value, std::iter::empty()))
+            || self.is_met_by(record)
             || has_id(&self.text, value, std::iter::empty())
     }
 

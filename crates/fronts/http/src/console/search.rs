@@ -107,7 +107,7 @@ impl Search {
         let mut turns: BinaryHeap<_> =
             readers.iter().zip(0..).filter_map(|(reader, place)| Some((reader.rank()?, place))).collect();
         let (needle, mut found, mut found_bytes) =
-            (Needle::new(&self.search), Found { is_held_back, ..Found::default() }, 0);
+            (Needle::new(&self.search)?, Found { is_held_back, ..Found::default() }, 0);
         found.messages.extend(self.by_id(client).await);
         let by_id = found.messages.first().map(|(partition, record)| (*partition, record.offset));
         while found.messages.len() < count

@@ -4,17 +4,17 @@
 
 use std::time::Duration;
 
-use highwater_groups::queue::{Entry, EntryState, GroupId};
+use highwater_groups::queue::GroupId;
 use highwater_proto::v1;
-use highwater_types::{FeatureLevel, Offset, OffsetRange, Timestamp};
+use highwater_types::{FeatureLevel, Offset, OffsetRange};
 
+use super::filter::Filter;
 use crate::queues::Declared;
 use crate::queues::limits::ANSWER_BYTES;
-use crate::queues::partitions::{LedPartition, offset_of};
-use crate::queues::records::{read, stored_within};
+use crate::queues::partitions::LedPartition;
+use crate::queues::records::stored_within;
 use crate::queues::roles::{Past, Targets};
-use crate::queues::status::{cause_to_wire, status_of};
-use crate::reasons::pattern;
+use crate::queues::status::status_of;
 use crate::{Result, Service};
 
 /// The number of records that are read in one step, and the most steps of one search in a dead-letter queue.
@@ -38,54 +38,6 @@ impl Found {
     }
 }
 
-/// The part of a filter that can be checked without the record.
-#[derive(Clone)]
-struct Filter {
-    range: OffsetRange,
-    fields: v1::DeadFilter,
-    now: Timestamp,
-}
-
-impl Filter {
-    fn of(filter: Option<&v1::DeadFilter>, now: Timestamp) -> Result<Self> {
-        let mut fields = filter.cloned().unwrap_or_default();
-        fields.offsets.sort_unstable();
-        let offset = |offset: Option<i64>, default| offset.map_or(Ok(default), offset_of);
-        let range = |start, end| {
-            Ok::<_, crate::ApiError>(OffsetRange::new(offset(start, Offset::ZERO)?, offset(end, Offset::MAX)?))
-        };
-        let listed = range(fields.offsets.first().copied(), fields.offsets.last().map(|last| last.saturating_add(1)))?;
-        Ok(Self { range: range(fields.start, fields.end)?.intersection(listed), fields, now })
-    }
-
-    fn has_offset(&self, offset: Offset) -> bool {
-        self.fields.offsets.is_empty() || self.fields.offsets.binary_search(&offset.to_wire()).is_ok()
-    }
-
-    fn matches_entry(&self, entry: &Entry) -> bool {
-        let EntryState::Dead { cause, at } = entry.state else { return false };
-        self.matches(cause_to_wire(cause), at, entry.journal.last().map_or("", |attempt| attempt.reason.as_str()))
-    }
-
-    fn matches_status(&self, status: &v1::MessageStatus) -> bool {
-        let (death, reason) = (status.death.unwrap_or_default(), status.journal.last().map_or("", |it| &it.reason));
-        ["", status.died_in()].contains(&&*self.fields.died_in)
-            && self.matches(death.cause(), Timestamp::from_ms(death.at_ms), reason)
-    }
-
-    fn matches(&self, cause: v1::DeathCause, at: Timestamp, reason: &str) -> bool {
-        let (filter, dead_for_ms) = (&self.fields, self.now.ms_since(at));
-        let is_reason = || match filter.reason_is_pattern {
-            true => cause != v1::DeathCause::Expired && pattern(reason).eq(pattern(&filter.reason)),
-            false => reason.contains(&filter.reason),
-        };
-        [v1::DeathCause::Unspecified, cause].contains(&filter.cause())
-            && is_reason()
-            && filter.dead_for_ms_min.is_none_or(|min| dead_for_ms >= min)
-            && filter.dead_for_ms_max.is_none_or(|max| dead_for_ms <= max)
-    }
-}
-
 impl LedPartition {
     /// Returns up to `max` dead letters that match a filter, with their status.
     pub(in crate::queues) async fn find_dead(
@@ -95,14 +47,15 @@ impl LedPartition {
         filter: Option<&v1::DeadFilter>,
         max: usize,
     ) -> Result<Found> {
-        let (filter, declared) = (Filter::of(filter, service.clock.now())?, service.declared(topic, group.as_str()));
+        let declared = service.declared(topic, group.as_str());
         let name = declared.as_ref().map_or(group.as_str(), Declared::name);
-        let mut found = match ["", name].contains(&&*filter.fields.died_in) {
-            true => self.dead_here(group, filter.clone(), max).await?,
-            false => Found::default(),
+        let filter = Filter::of(filter, name, self.number, service.clock.now())?;
+        let mut found = match filter.names_other_queue() {
+            true => Found::default(),
+            false => self.dead_here(group, filter.clone(), max).await?,
         };
         // The backlog of a queue for workers is not searched without a reason.
-        let is_asked_for = !["", name].contains(&&*filter.fields.died_in) || !filter.fields.offsets.is_empty();
+        let is_asked_for = filter.names_other_queue() || !filter.fields.offsets.is_empty();
         let image = service.router.image();
         if let Some(declared) = declared.filter(|_| image.feature_level() >= FeatureLevel::SIXTEEN)
             && (is_asked_for || self.holds_dead_letters(service, group, &declared).await)
@@ -117,9 +70,8 @@ impl LedPartition {
 
     /// Finds the messages that have died in this queue.
     async fn dead_here(&self, group: &GroupId, mut filter: Filter, max: usize) -> Result<Found> {
-        let (key, mut found) = (filter.fields.key.clone(), Found::default());
-        // A filter by key needs the records, which are read in parts.
-        let part = if key.is_some() { RECORDS_AT_ONCE } else { max.saturating_add(1) };
+        let mut found = Found::default();
+        let part = if filter.needs_selection() { RECORDS_AT_ONCE } else { max.saturating_add(1) };
         loop {
             let wanted = filter.clone();
             let look = self.handle.queues().inspect(group, move |leases, queue, context| {
@@ -131,14 +83,16 @@ impl LedPartition {
                     .collect::<Vec<_>>()
             });
             let mut some = look.await?;
-            let next = some.last().filter(|_| some.len() == part).map(|(last, _)| last.saturating_add(1));
-            if key.is_some() {
-                let mut records =
-                    read(&self.handle, &some.iter().map(|(offset, _)| *offset).collect::<Vec<_>>()).await?;
-                records.retain(|record| record.key == key);
-                some.retain(|(offset, _)| records.binary_search_by_key(&offset.to_wire(), |it| it.offset).is_ok());
+            let mut next = some.last().filter(|_| some.len() == part).map(|(last, _)| last.saturating_add(1));
+            let mut records = Vec::new();
+            if filter.needs_records() {
+                let offsets: Vec<Offset> = some.iter().map(|(offset, _)| *offset).collect();
+                let (read, searched) = stored_within(&self.handle, &offsets, ANSWER_BYTES, Duration::MAX).await?;
+                records = read;
+                some.truncate(searched);
+                next = offsets.get(searched).copied().or(next);
             }
-            found.messages.extend(some);
+            found.messages.extend(filter.select(some, records).await?);
             match next.filter(|_| found.messages.len() <= max) {
                 Some(next) => filter.range = OffsetRange::new(next, filter.range.end),
                 None => return Ok(found.limited_to(max)),
@@ -169,12 +123,11 @@ impl LedPartition {
             let offsets = look.await?;
             let (records, searched) = stored_within(&self.handle, &offsets, ANSWER_BYTES, Duration::MAX).await?;
             next = offsets.get(searched).copied().unwrap_or(last.saturating_add(1));
-            let with_key =
-                records.iter().filter(|record| filter.fields.key.is_none() || record.key == filter.fields.key);
-            let pasts = with_key.map(|record| (record.offset, Past::of(declared, record)));
+            let pasts = records.iter().map(|record| (record.offset, Past::of(declared, record)));
             let dead = pasts.filter(|(_, past)| targets.is_dead_letter(declared, past, used));
             let statuses = dead.map(|(offset, past)| (offset, past.into_status()));
-            found.messages.extend(statuses.filter(|(_, status)| filter.matches_status(status)));
+            let matching = statuses.filter(|(_, status)| filter.matches_status(status)).collect();
+            found.messages.extend(filter.select(matching, records).await?);
             if found.messages.len() > max {
                 break;
             }

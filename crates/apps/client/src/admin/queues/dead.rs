@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_types::{Offset, OffsetRange, PartitionId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, Offset, OffsetRange, PartitionId, TopicName};
 
 use super::status::{DeathCause, MessageStatus};
 use super::{Admin, queue_name, with_topic};
+use crate::error::ServerError;
 use crate::reader::ReadRecord;
 use crate::request::{DropDead, RequestError, RetryPolicy, request, topic_name};
 use crate::wire::{FromWire, Missing, Required, WireEnum, millis, wire_structs};
@@ -131,6 +132,12 @@ impl DeadFilter {
         self.0.cause = cause.to_number();
         self
     }
+
+    /// Adds a condition as `highwater dlq --where` takes it, such as `reason~timed out or .total > 100`.
+    pub fn condition(mut self, condition: impl Into<String>) -> Self {
+        self.0.conditions.push(condition.into());
+        self
+    }
 }
 
 wire_structs! {
@@ -193,6 +200,30 @@ impl DeadPages {
 }
 
 impl Admin {
+    /// Refuses a filter with conditions if a node may ignore them, and so select all messages.
+    pub(super) async fn check_filter(&self, filter: Option<&v1::DeadFilter>) -> Result<(), RequestError> {
+        if filter.is_none_or(|filter| filter.conditions.is_empty()) {
+            return Ok(());
+        }
+        self.check_conditions().await
+    }
+
+    /// Checks that all nodes understand conditions with quotes, `and`, `or` and `not`.
+    ///
+    /// # Errors
+    /// Fails if the cluster is below feature level 20, or if the request fails.
+    pub async fn check_conditions(&self) -> Result<(), RequestError> {
+        let needed = FeatureLevel::CONDITIONS.get();
+        let found = self.describe_cluster().await?.feature_level.unwrap_or(0);
+        if found >= needed {
+            return Ok(());
+        }
+        let message =
+            format!("this condition needs feature level {needed}, and the cluster is at {found}; upgrade all nodes");
+        let error = v1::Error { code: ErrorCode::Unsupported.number(), message, ..Default::default() };
+        Err(RequestError::Server(ServerError::from_wire(error)))
+    }
+
     /// Returns up to `messages_max` dead messages of a queue group (0: 100), with the journal of their attempts. Use
     /// [`Admin::dead_messages`] to read all of them.
     ///
@@ -206,6 +237,7 @@ impl Admin {
         messages_max: u32,
         with_records: bool,
     ) -> Result<DeadPage, RequestError> {
+        self.check_filter(Some(&filter.0)).await?;
         let name = topic_name(topic)?;
         let (topic, group) = (topic.to_owned(), group.to_owned());
         let message = v1::ListDeadRequest {
@@ -246,6 +278,7 @@ impl Admin {
         messages_max: u32,
         with_records: bool,
     ) -> Result<DeadPages, RequestError> {
+        self.check_filter(Some(&filter.0)).await?;
         let last = match filter.0.partition {
             Some(_) => None,
             None => self.describe_queue(topic, group).await?.partitions.iter().map(|it| it.partition.get()).max(),
@@ -271,6 +304,7 @@ impl Admin {
         messages_max: Option<u32>,
         validate_only: bool,
     ) -> Result<MovedDead, RequestError> {
+        self.check_filter(Some(&filter.0)).await?;
         let message = move_dead(topic, group, filter, messages_max, validate_only)?;
         self.call(RetryPolicy::idempotent_if(validate_only), message, |answer| answer).await
     }
@@ -288,6 +322,7 @@ impl Admin {
         messages_max: Option<u32>,
         validate_only: bool,
     ) -> Result<MovedDead, RequestError> {
+        self.check_filter(Some(&filter.0)).await?;
         let message = move_dead(topic, group, filter, messages_max, validate_only)?;
         self.call(RetryPolicy::idempotent_if(validate_only), DropDead(message), |answer| answer).await
     }

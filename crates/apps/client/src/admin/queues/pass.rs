@@ -51,6 +51,9 @@ impl DeadPass {
     /// Fails if the topic or queue group does not exist, or if the request fails. The step may then be repeated.
     pub async fn next_step(&mut self, messages_max: NonZeroU32) -> Result<Option<u64>, RequestError> {
         let Some(mut request) = self.request.clone() else { return Ok(None) };
+        if request.from.is_none() {
+            self.admin.check_filter(request.filter.as_ref()).await?;
+        }
         let rate = NonZeroU32::new(request.rate);
         request.messages_max = messages_max.min(rate.unwrap_or(messages_max)).get().min(STEP_MAX);
         let (policy, message) = (RetryPolicy::idempotent_if(request.validate_only), request.clone());

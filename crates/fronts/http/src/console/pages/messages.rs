@@ -127,8 +127,8 @@ pub(super) fn results(visit: &Visit, search: &Search, found: &Found, table: Mark
                 @if !found.messages.is_empty() { (export::links(search)) }
             }
         }
-        (command_line(&match Needle::new(&search.search).field {
-            Some(_) => command.option("where", &search.search).line(),
+        (command_line(&match Needle::new(&search.search).ok().and_then(|needle| needle.condition) {
+            Some(_) => command.option("where", search.search.trim()).line(),
             None => command.filtered_line(&search.search),
         }))
     }
