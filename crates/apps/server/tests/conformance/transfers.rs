@@ -1,11 +1,14 @@
 //! Transfers of leadership that an operator asks for.
 
+use std::cell::Cell;
 use std::time::Duration;
 
-use serde_json::json;
-use tokio::time::Instant;
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use super::cluster::simulate;
+use super::drivers::{Outcome, QUEUE, Scene, http};
 
 #[test]
 fn a_transfer_right_after_another_is_not_delayed() {
@@ -17,5 +20,36 @@ fn a_transfer_right_after_another_is_not_delayed() {
             cluster.lead("orders", node).await;
             assert!(began.elapsed() < Duration::from_secs(2), "the transfer to {node} took {:?}", began.elapsed());
         }
+    });
+}
+
+#[test]
+fn busy_workers_lose_no_lease_while_the_leadership_moves() {
+    const MESSAGES: usize = 300;
+    simulate(3, async |cluster| {
+        let scene = Scene::new(cluster, http::new).await;
+        let messages = Vec::from_iter((0..MESSAGES).map(|number| json!({"value": number.to_string()})));
+        cluster.ask(&format!("POST /v1/topics/{QUEUE}/batch"), json!({"messages": messages})).await;
+        let runs = Cell::new(0);
+        let work = async |number: usize| {
+            let mut worker = scene.client_at(number % 3, &format!("worker-{number}"));
+            while runs.get() < MESSAGES {
+                let Some(taken) = worker.take_within(1).await else { continue };
+                runs.set(runs.get() + 1);
+                sleep(Duration::from_millis(30 * number as u64 + 30)).await;
+                if worker.settle(&taken, true).await != Outcome::Done {
+                    worker.settle(&taken, true).await;
+                }
+            }
+        };
+        tokio::join!(join_all((0..8).map(work)), async {
+            for node in [1, 2, 0, 1, 2, 0] {
+                sleep(Duration::from_millis(200)).await;
+                cluster.lead(QUEUE, node).await;
+            }
+            assert!(runs.get() < MESSAGES, "the workers were busy during all transfers");
+        });
+        let acked = cluster.ask(&format!("GET /v1/queues/{QUEUE}/-"), Value::Null).await["acked"].clone();
+        assert_eq!((runs.get(), acked), (MESSAGES, json!(MESSAGES)), "each message ran once");
     });
 }

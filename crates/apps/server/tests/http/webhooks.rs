@@ -286,7 +286,7 @@ async fn a_stop_cancels_the_calls_and_keeps_headers_and_overlaps() {
     http.put(HOOK, with(webhook, "headers", json!({"x-api-key": "key"}))).await.is(201);
     http.post(&format!("{HOOK}/rotate"), "").await.is(200);
     // The lease of the cancelled call outlasts the restart.
-    http.put(QUEUE, json!({"lease": "5s"})).await.is(200);
+    http.put(QUEUE, json!({"lease": "5s"})).await.is(204);
     http.post(PUBLISH, 1).await.is(201);
     let (call, Fixture { server, data, .. }) = (receiver.call().await, fixture);
     server.shutdown().await.unwrap();
