@@ -11,13 +11,14 @@ mod latest;
 mod plain;
 
 use std::io::{self, IsTerminal as _};
+use std::ops::Range;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use highwater_client::{Client, PartitionId, Position, ReadError, ReadRecord};
 use highwater_notation::condition::{Condition, RecordParts};
-use highwater_types::TopicName;
+use highwater_types::{Timestamp, TopicName};
 
 use crate::args::ConnectArgs;
 use crate::console::{Progress, remark};
@@ -55,7 +56,7 @@ pub(crate) struct ConsumeArgs {
     /// ago. With --group, this applies only to partitions that the group has not read yet [default: start]
     #[arg(long, value_name = "POSITION", value_parser = parse_from, allow_hyphen_values = true, alias = "from")]
     offset: Option<Start>,
-    /// Where to stop: before this offset or @TIME
+    /// Where to stop: before this offset or @TIME. With a time, the command reads to the end and compares each timestamp
     #[arg(long, value_name = "POSITION", value_parser = parse_position, conflicts_with_all = ["group", "exit_at_end"])]
     until: Option<Position>,
     /// Only records that match, such as key=anna, header.NAME=VALUE, value~TEXT, or '.total>=100 and not .status="paid"';
@@ -114,6 +115,15 @@ impl ConsumeArgs {
     fn start(&self) -> Option<Start> {
         self.offset.or(self.from_beginning.then_some(Start::Position(Position::Start)))
     }
+
+    /// Returns the timestamps to print, if the command ends at a time. Producers set them, so they need not ascend.
+    fn times(&self) -> Option<Range<Timestamp>> {
+        let Position::Timestamp(until) = self.until? else { return None };
+        match self.offset {
+            Some(Start::Position(Position::Timestamp(from))) => Some(from..until),
+            _ => Some(Timestamp::from_ms(i64::MIN)..until),
+        }
+    }
 }
 
 fn parse_from(text: &str) -> Result<Start, PositionError> {
@@ -156,6 +166,7 @@ struct Printer {
     format: Option<RecordFormat>,
     /// The number of records that remain to be printed.
     left: u64,
+    times: Option<Range<Timestamp>>,
     conditions: Vec<Condition>,
     schemas: Schemas,
     sink: Sink,
@@ -185,6 +196,7 @@ struct Read {
 impl Printer {
     fn new(args: &mut ConsumeArgs) -> Result<Self, CliError> {
         Ok(Self {
+            times: args.times(),
             conditions: std::mem::take(&mut args.conditions),
             schemas: args.schemas.load()?,
             // A profile may say JSON, but a format counts more.
@@ -195,6 +207,10 @@ impl Printer {
             is_waiting_told: false,
             are_bytes_told: false,
         })
+    }
+
+    fn is_within_times(&self, record: &ReadRecord) -> bool {
+        self.times.as_ref().is_none_or(|times| times.contains(&record.timestamp))
     }
 
     /// Tells once that a value has no fields to compare.
@@ -210,6 +226,9 @@ impl Printer {
 
     /// Formats one record into the buffer of the sink; the next write sends it to standard output.
     async fn print(&mut self, record: &ReadRecord) {
+        if !self.is_within_times(record) {
+            return;
+        }
         let decoded = self.schemas.decode(Some(record)).await;
         let key = decoded.key.as_deref().map(str::as_bytes).or(record.key.as_deref());
         let value = decoded.value.as_deref().map(str::as_bytes).or(record.value.as_deref());

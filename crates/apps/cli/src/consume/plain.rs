@@ -22,7 +22,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
         builder = builder.partitions([PartitionId::new(partition)]);
     }
     if let Some(until) = args.until {
-        builder = builder.until(until);
+        builder = builder.until(if printer.times.is_some() { Position::End } else { until });
     } else if args.exit_at_end || args.latest_by_key {
         builder = builder.stop_at_end();
     }

@@ -119,3 +119,14 @@ fn an_import_warns_of_records_that_expire_on_arrival() {
     assert!(!fixture.run_with(&words("produce jobs --from-json --new-time"), old).ok().stderr.contains("warning"));
     until("only the second waits", || page(&fixture, "/v1/queues/jobs").contains("\"due\":1,"));
 }
+
+#[test]
+fn consume_between_two_times_compares_each_timestamp() {
+    let fixture = Fixture::new();
+    fixture.run(&words("topic create readings -p 1 -c retention.ms=-1")).ok();
+    let record = |day| format!(r#"{{"time":"2026-01-0{day}T08:00:00Z","key":"k","value":"{day}"}}"#);
+    fixture.run_with(&words("produce readings --from-json"), [3, 9, 1, 4, 8].map(record).join("\n").as_bytes()).ok();
+    let consume = words("consume readings --offset @2026-01-02 --until @2026-01-05");
+    assert_eq!(fixture.text(&consume), "3\n4\n");
+    assert_eq!(fixture.text(&[&consume[..], &["--latest-by-key"]].concat()), "4\n");
+}

@@ -8,7 +8,8 @@ use jiff::SignedDuration;
 
 use super::ConditionError;
 use super::syntax::{Comparison, Operator};
-use crate::text::parse_time;
+
+const DAY_BYTES: usize = "2026-01-31".len();
 
 /// An operator, and the text after it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,8 +23,9 @@ pub(super) struct Operand {
 pub(super) enum Kind {
     Text,
     Number,
-    /// An object, a boolean or `null`.
-    Unordered,
+    /// A boolean, or `null`.
+    Constant,
+    Object,
 }
 
 impl Operand {
@@ -37,7 +39,7 @@ impl Operand {
             Operator::Equal | Operator::NotEqual => {
                 return refusal("the text begins or ends with a space; remove it, or put the text in quotes");
             }
-            _ if is_malformed_number(written.trim()) => {
+            _ if is_malformed_number(written.trim()) || is_relative_time(written.trim()) => {
                 return refusal("expected a number such as 1000.5, a time such as 2026-01-31, or a text in quotes");
             }
             _ => written.trim(),
@@ -51,15 +53,11 @@ impl Operand {
     }
 
     pub(super) fn matches(&self, found: &str, kind: Kind) -> bool {
-        // The key `007` differs from `7`, but the number `12.50` equals `12.5`.
-        let is_equal = || {
-            found == self.text || kind == Kind::Number && order_of_numbers(found, &self.text) == Some(Ordering::Equal)
-        };
         match self.operator {
             Operator::Contains => found.contains(&self.text),
             Operator::Lacks => !found.contains(&self.text),
-            Operator::Equal => is_equal(),
-            Operator::NotEqual => !is_equal(),
+            Operator::Equal => self.equals(found, kind),
+            Operator::NotEqual => !self.equals(found, kind),
             Operator::Less => self.order(found, kind).is_some_and(Ordering::is_lt),
             Operator::AtMost => self.order(found, kind).is_some_and(Ordering::is_le),
             Operator::Greater => self.order(found, kind).is_some_and(Ordering::is_gt),
@@ -67,20 +65,33 @@ impl Operand {
         }
     }
 
+    fn equals(&self, found: &str, kind: Kind) -> bool {
+        let wanted = self.text.as_str();
+        match kind {
+            _ if found == wanted => true,
+            // The number `12.50` equals `12.5`, but the key `007` differs from `7`.
+            Kind::Number => order_of_numbers(found, wanted) == Some(Ordering::Equal),
+            Kind::Text => time_of(wanted).is_some_and(|wanted| time_of(found) == Some(wanted)),
+            // As SQL and Python write them.
+            Kind::Constant => found.eq_ignore_ascii_case(wanted) || found == "null" && wanted == "None",
+            Kind::Object => false,
+        }
+    }
+
     fn order(&self, found: &str, kind: Kind) -> Option<Ordering> {
         let wanted = self.text.as_str();
-        if kind == Kind::Unordered {
+        if matches!(kind, Kind::Constant | Kind::Object) {
             return None;
         }
         if kind == Kind::Text && begins_with_year(found) && begins_with_year(wanted) {
             let by_time = time_of(found).zip(time_of(wanted)).map(|(found, wanted)| found.cmp(&wanted));
-            // Without a time zone, dates and their beginnings are in the order of their texts.
+            // Days, months and years are in the order of their texts.
             return Some(by_time.unwrap_or_else(|| found.cmp(wanted)));
         }
         if kind == Kind::Number || number_of(wanted).is_some() {
             return order_of_numbers(found, wanted);
         }
-        if is_date(wanted) {
+        if is_date(wanted) || is_date(found) {
             return None;
         }
         Some(found.cmp(wanted))
@@ -94,13 +105,25 @@ fn begins_with_year(text: &str) -> bool {
 }
 
 fn is_date(text: &str) -> bool {
-    text.get(..10).is_some_and(|day| begins_with_year(day) && day.parse::<jiff::civil::Date>().is_ok())
+    text.get(..DAY_BYTES).is_some_and(|day| begins_with_year(day) && day.parse::<jiff::civil::Date>().is_ok())
 }
 
-/// Returns the time since 1970 of a text in RFC 3339.
+/// Returns the time since 1970 of a day with a time, as RFC 3339 and SQL write it. Without a time zone, it is in UTC.
 fn time_of(text: &str) -> Option<SignedDuration> {
-    let exact = text.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_duration);
-    exact.or_else(|| parse_time(text).map(|time| SignedDuration::from_millis(time.as_ms())))
+    if text.len() <= DAY_BYTES || !is_date(text) {
+        return None;
+    }
+    if let Ok(time) = text.parse::<jiff::Timestamp>() {
+        return Some(time.as_duration());
+    }
+    // This also reads the last day of 9999, which is beyond the range of timestamps.
+    let in_utc: jiff::civil::DateTime = text.trim_end_matches('Z').parse().ok()?;
+    Some(in_utc.duration_since(jiff::civil::date(1970, 1, 1).into()))
+}
+
+fn is_relative_time(text: &str) -> bool {
+    let word = text.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default().to_lowercase();
+    text.starts_with('@') || matches!(word.as_str(), "now" | "today" | "yesterday")
 }
 
 /// Unlike Rust, it does not take words such as `Nan` and `Inf` for numbers.

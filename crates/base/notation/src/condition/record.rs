@@ -148,7 +148,8 @@ impl RecordTest {
             (_, Some((name, rest))) => json.get(name).is_some_and(|field| self.holds_at(field, rest)),
             (Value::String(text), None) => self.operand.matches(text, Kind::Text),
             (Value::Number(number), None) => self.operand.matches(&number.to_string(), Kind::Number),
-            (other, None) => self.operand.matches(&other.to_string(), Kind::Unordered),
+            (Value::Object(_), None) => self.operand.matches(&json.to_string(), Kind::Object),
+            (Value::Bool(_) | Value::Null, None) => self.operand.matches(&json.to_string(), Kind::Constant),
         }
     }
 }
@@ -158,7 +159,8 @@ fn is_plain_name(name: &str) -> bool {
     let is_keyword = |word| after_connective(word).or_else(|| after_keyword(word, "not")).is_some();
     !name.is_empty()
         && name.trim() == name
-        && !name.contains(['[', ']', '|', '"', '*'])
+        && !name.contains(['[', ']', '|', '"', '*', '+', '?'])
+        && !name.contains("()")
         && !name.split_whitespace().skip(1).any(is_keyword)
 }
 

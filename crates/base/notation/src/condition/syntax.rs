@@ -179,22 +179,24 @@ impl<'a, T> Parser<'a, T> {
                 self.rest = after;
                 (text, quote)
             }
-            None => {
-                let is_prose = matches!(operator, Operator::Contains | Operator::Lacks) || name == "pattern";
-                (self.bare_text(is_prose)?.to_owned(), None)
-            }
+            None => (self.bare_text(name, operator)?.to_owned(), None),
         };
         Ok(Comparison { name, name_position: self.position_of(start), operator, text, text_position, quote })
     }
 
-    /// Takes a text without quotes. Prose is a part of a message, in which any words and signs are to be expected.
-    fn bare_text(&mut self, is_prose: bool) -> Result<&'a str> {
+    /// Takes a text without quotes.
+    fn bare_text(&mut self, name: &str, operator: Operator) -> Result<&'a str> {
         let start = self.rest;
         let (text, rest) = start.split_at(bare_length(start, self.open_groups > 0));
         self.rest = rest;
         let is_alone = self.comparisons == 1 && self.depth == 1 && rest.is_empty();
         let text = if is_alone { text } else { text.trim_end() };
-        if let Some((at, reason)) = doubt_about(text, is_prose, is_alone) {
+        // A slip in a negation selects every message, so only a single positive comparison may contain any sign.
+        let is_strict = !is_alone || matches!(operator, Operator::NotEqual | Operator::Lacks);
+        let is_prose = !is_strict && (operator == Operator::Contains || name == "pattern");
+        let strict_doubt = if is_strict { foreign_syntax(text) } else { None };
+        let missing = (text.is_empty() && !is_alone).then_some((0, "there is nothing to compare with; add a text"));
+        if let Some((at, reason)) = doubt_about(text, is_prose).or(strict_doubt).or(missing) {
             return Err(self.error_at(start.split_at(at).1, format!("{reason}, or put the whole text in quotes")));
         }
         Ok(text)
@@ -287,19 +289,24 @@ fn bare_length(text: &str, is_in_group: bool) -> usize {
     text.len()
 }
 
-/// Returns the byte at which a bare text is probably a mistake, and how to correct that.
-fn doubt_about(text: &str, is_prose: bool, is_alone: bool) -> Option<(usize, &'static str)> {
-    if text.starts_with(QUOTES) && !(is_prose && is_alone) {
+/// Returns the byte at which a bare text seems to have a list, a pattern or a string of another language.
+fn foreign_syntax(text: &str) -> Option<(usize, &'static str)> {
+    let is_enclosed = text.len() > 1 && text.starts_with('/') && text.ends_with('/') || text.starts_with("b'");
+    let at = if is_enclosed { 0 } else { text.find([',', ';', '(', ')', '[', '|', '\\', '^', '%', '*'])? };
+    Some((at, "conditions have no lists, patterns or functions; remove this sign"))
+}
+
+/// Returns the byte at which a bare text is probably a mistake, and how to correct that. Prose is a part of a message, in
+/// which any words and signs are to be expected.
+fn doubt_about(text: &str, is_prose: bool) -> Option<(usize, &'static str)> {
+    if !is_prose && text.starts_with(QUOTES) {
         return Some((0, "these quotes do not enclose the text; use '...', or \"...\" with the escapes of JSON"));
     }
-    if !is_alone && text.is_empty() {
-        return Some((0, "there is nothing to compare with; add a text"));
-    }
-    if !is_alone && text.matches('(').count() != text.matches(')').count() {
-        return Some((text.rfind(['(', ')'])?, "the parentheses do not match; correct them"));
+    if !is_prose && text.strip_prefix('.').is_some_and(|name| name.starts_with(char::is_alphabetic)) {
+        return Some((0, "a field cannot be compared with another one; write its value"));
     }
     let is_markup = text.starts_with('<') && text.contains('>');
-    if !is_prose && text.starts_with(['=', '~', '<', '>']) && !is_markup {
+    if !is_prose && text.starts_with(OPERATOR_STARTS) && !is_markup {
         return Some((0, "there is no such operator; use one of =, !=, <, <=, >, >=, ~ and !~"));
     }
     let word_starts = text.match_indices(is_separator).map(|(at, separator)| at + separator.len());

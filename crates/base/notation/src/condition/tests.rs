@@ -51,6 +51,8 @@ fn each_part_and_each_comparison_selects() {
         .items.0.sku=cup
         .missing!=1
         .total<12.5
+        .note!=NULL
+        .note!=None
         .note>1";
     check(ORDER, met, unmet);
 }
@@ -74,7 +76,7 @@ fn a_bare_text_may_have_spaces_quotes_and_signs() {
         value~ pepper :)
         .first name=Anna Lena
         header.type=text/plain; charset=utf-8
-        .dish~salt and pepper and .total>1"#;
+        .first name=Anna Lena and .total>1"#;
     check(ORDER, met, "value~tea or cup\nkey=a=b\nvalue=<order/>");
 }
 
@@ -97,6 +99,8 @@ fn only_things_of_one_kind_have_an_order() {
     let met = ".at>2026-01-31T08:00:00Z
         .at<2026-01-31T03:30:00-05:00
         .at<9999-12-31T23:59:59Z
+        .at<2026-01-31 09:00:00
+        .at=2026-01-31T08:00:00.500Z
         .day>2026
         key<10
         .status>open";
@@ -105,6 +109,7 @@ fn only_things_of_one_kind_have_an_order() {
         .status>100
         .status>2026-01-31
         .total<paid
+        .day<soon
         .day>100";
     check(ORDER, met, unmet);
 }
@@ -143,6 +148,15 @@ fn what_is_ambiguous_or_no_condition_is_refused_with_its_position() {
         value!~x || ^key=2
         .a!=1, ^key=2
         .a!=1 ^.b=2
+        .at < ^now-7d
+        .a != ^.b
+        .a != ^["paid"]
+        .a != paid^,open
+        .a != ^\"paid\"
+        .a !~ ^/paid/
+        .a !~ paid ^or open
+        not .a ~ ^%paid%
+        not ^.a.lower() = paid
         ^(.a=1
         .a=1 and .b!=2^)
         (.a=1)^)"#;
@@ -181,7 +195,8 @@ fn a_dead_letter_is_selected_by_its_death_and_its_record() {
     let holds = |text: &str, death: &Death<'_>| text.parse::<DeadCondition>().unwrap().holds(death);
     for text in [
         "reason~No such file or directory: key=5",
-        "pattern=this or that and died-in=emails",
+        "pattern=this or that",
+        "died-in=emails",
         "cause!=expired and age>1m and age<=2m",
         "offset>6 and offset>=7 and offset<8 and offset<=7 and offset!=8..",
         "partition=1 or .total>10",
