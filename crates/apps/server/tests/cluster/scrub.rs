@@ -184,45 +184,59 @@ fn a_damaged_leader_fills_a_replica_that_was_away() {
     });
 }
 
+/// Runs a scenario in which a leader's probe is to read damage, and checks that health reports it. An unplanned election
+/// moves the probes or makes them needless. The scenario then has to pass too, but proves nothing, and is set up again.
+fn with_a_probe_into_damage(scenario: impl AsyncFn(&mut Cluster, &Topic)) {
+    run(async {
+        for _ in 0..5 {
+            let (mut cluster, topic) = start(3, "0").await;
+            scenario(&mut cluster, &topic).await;
+            let was_read = (1..=3)
+                .filter_map(|number| cluster.handle(number, &topic, 0))
+                .any(|handle| !handle.replica().log().damaged_segments().is_empty());
+            if was_read {
+                until_health(&cluster, "has sent an intact copy", true).await;
+                return kill_all(&mut cluster).await;
+            }
+            kill_all(&mut cluster).await;
+        }
+        panic!("no probe has read the damaged entry");
+    });
+}
+
 #[test]
 fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
-    run(async {
-        let (mut cluster, topic) = start(3, "0").await;
+    with_a_probe_into_damage(async |cluster, topic| {
         // A search in this log begins at entry 24, shortly before the last record of the first segment.
         for byte in 1..=48 {
-            cluster.append(&topic, 0, &vec![byte; if (21..=26).contains(&byte) { 200_000 } else { 1 }]).await;
+            cluster.append(topic, 0, &vec![byte; if (21..=26).contains(&byte) { 200_000 } else { 1 }]).await;
         }
-        cluster.until_caught_up(&topic, 0).await;
+        cluster.until_caught_up(topic, 0).await;
         cluster.stop_all().await;
-        (1..=3).for_each(|number| damage(&cluster, number, &topic, 25));
+        (1..=3).for_each(|number| damage(cluster, number, topic, 25));
         // The leader has to search for the end of the log of node 3, which has not voted and lacks its last entries.
         cluster.start_some(&[1, 2]).await;
-        cluster.append(&topic, 0, b"after").await;
+        cluster.append(topic, 0, b"after").await;
         cluster.start_all().await;
-        cluster.until_caught_up(&topic, 0).await;
-        until_health(&cluster, "has sent an intact copy", true).await;
-        kill_all(&mut cluster).await;
+        cluster.until_caught_up(topic, 0).await;
     });
 }
 
 #[test]
 fn a_new_leader_whose_probe_begins_at_an_entry_without_an_intact_copy_keeps_its_log() {
-    run(async {
-        let (mut cluster, topic) = start(3, "0").await;
+    with_a_probe_into_damage(async |cluster, topic| {
         // In a log as short as this one, the probes pass over every entry.
         for value in &values()[..7] {
-            cluster.append(&topic, 0, value).await;
+            cluster.append(topic, 0, value).await;
         }
-        cluster.until_caught_up(&topic, 0).await;
+        cluster.until_caught_up(topic, 0).await;
         cluster.stop_all().await;
         for number in 1..=3 {
-            [2, 3].into_iter().for_each(|byte| damage(&cluster, number, &topic, byte));
+            [2, 3].into_iter().for_each(|byte| damage(cluster, number, topic, byte));
         }
         cluster.start_all().await;
-        cluster.append(&topic, 0, b"after").await;
-        cluster.until_caught_up(&topic, 0).await;
-        until_health(&cluster, "has sent an intact copy", true).await;
-        kill_all(&mut cluster).await;
+        cluster.append(topic, 0, b"after").await;
+        cluster.until_caught_up(topic, 0).await;
     });
 }
 
