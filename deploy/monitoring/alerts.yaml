@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.topic }} were deleted before queue group {{ $labels.group }} had finished them ({{ $labels.job }})"
           description: >-
-            The cause is retention.bytes, a request to delete records, or a full disk. Add workers, or raise the limit
+            The metric highwater_queue_messages_deleted_total has the reason. Add workers, or raise the limit
             (docs/concepts/queues.md, "Retention").
 
       - alert: HighwaterQueuePaused

@@ -199,17 +199,16 @@ def test_programs_that_start_together_share_a_topic_and_a_subscription(nodes, sn
         sns.create_topic(Name=name, Attributes={"DisplayName": "other"})
 
 
-def test_a_subscription_ends_on_request_or_with_its_queue_or_topic(sns, topic, create):
-    queues = [create() for _ in range(3)]
-    first, _, last = (subscribe(sns, topic, queue, **RAW) for queue in queues)
+def test_a_subscription_ends_on_request_or_with_its_topic(sns, topic, create):
+    queues = [create() for _ in range(2)]
+    first, last = (subscribe(sns, topic, queue, **RAW) for queue in queues)
     sns.unsubscribe(SubscriptionArn=first)
-    queues[1].delete_queue()
     sns.publish(TopicArn=topic, Message="a")
     assert [it["SubscriptionArn"] for it in sns.list_subscriptions_by_topic(TopicArn=topic)["Subscriptions"]] == [last]
     for _ in range(2):
         sns.delete_topic(TopicArn=topic)
         sns.unsubscribe(SubscriptionArn=first)
-    holds(queues[2], "a")
+    holds(queues[1], "a")
     assert queues[0].receive() == []
     with refused("NotFound", "Subscription does not exist"):
         sns.get_subscription_attributes(SubscriptionArn=last)
@@ -315,6 +314,17 @@ def test_definitions_and_copies_survive_a_kill_and_are_listed_in_pages(start):
     for text in ('{"a": 2}', '{"a": 1}'):
         sns.publish(TopicArn=topics[0], Message=text)
     holds(queue, ["before", '{"a": 1}'])
+
+
+def test_a_queue_that_is_created_again_keeps_its_subscription(sqs, sns, topic, create):
+    queue = create()
+    arn = subscribe(sns, topic, queue, **RAW)
+    queue.delete_queue()
+    sns.publish(TopicArn=topic, Message="undeliverable")
+    sqs.create_queue(QueueName=queue.name)
+    sns.publish(TopicArn=topic, Message="delivered")
+    holds(queue, ["delivered"])
+    assert subscribe(sns, topic, queue) == arn
 
 
 def test_a_subscription_with_a_dead_letter_queue_outlives_its_queue(sqs, sns, topic, create):

@@ -8,6 +8,7 @@ use std::fmt;
 use highwater_types::ErrorCode;
 use serde::{Deserialize, Serialize};
 
+use super::keeping::Keeping;
 use super::queue::{Lease, Message, Operation, Outcome, Queue, Settings, Settled, Token};
 use super::value::Value;
 use super::{Amqp, Job, Member};
@@ -130,6 +131,8 @@ pub enum Kind {
     Amqp(Amqp),
     /// A client of a queue in any protocol was told something.
     Job(Job),
+    /// A group was promised a message, or got it.
+    Keeping(Keeping),
     /// A member with `group.protocol=consumer` did something.
     Member(Member),
     /// The cluster showed the effect of a [`Call::Change`].

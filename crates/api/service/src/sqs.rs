@@ -7,6 +7,7 @@ pub mod calls;
 mod changes;
 mod endpoints;
 mod move_tasks;
+mod protections;
 pub mod record;
 mod store;
 mod topics;

@@ -201,7 +201,18 @@ impl QueueSummary {
             let (group, pause) = (String::new(), it.pause.as_ref().map(|pause| pause.reason.clone()));
             sum.add(
                 PartitionId::new(it.partition),
-                &LedQueue { group, open, dead, acked, pause, workers, pinned_workers, delayed, leased },
+                &LedQueue {
+                    group,
+                    open,
+                    dead,
+                    acked,
+                    pause,
+                    workers,
+                    pinned_workers,
+                    delayed,
+                    leased,
+                    ..Default::default()
+                },
             );
         }
         sum

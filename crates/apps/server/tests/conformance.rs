@@ -11,6 +11,7 @@ mod cluster;
 mod conditions;
 mod consumer_members;
 mod damage;
+mod deletions;
 mod drivers;
 mod full_disks;
 mod health;
@@ -21,6 +22,7 @@ mod policies;
 mod promises;
 mod queue_groups;
 mod random;
+mod random_deletions;
 mod selections;
 mod spans;
 mod sqs_queues;
@@ -67,6 +69,7 @@ table! {
         promises::an_unknown_outcome_is_no_refusal: [3],
         promises::a_jump_of_the_clock_takes_no_message: [1, 3],
         promises::acks_delete_nothing_that_another_group_has_not_finished: [1, 3],
+        deletions::a_committed_offset_keeps_acked_messages_until_they_are_read: [3],
         promises::a_deleted_queue_is_gone: [1, 3],
         promises::a_limit_of_attempts_is_applied_or_refused: [1, 3],
         promises::a_purge_takes_what_waits: [1, 3],

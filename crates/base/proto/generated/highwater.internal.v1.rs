@@ -413,6 +413,9 @@ pub struct DescribeReplicas {
     /// Request the findings about the queues that the node leads.
     #[prost(bool, tag = "11")]
     pub with_queue_findings: bool,
+    /// Request the lowest committed offsets in the partitions of `keys`. Needs feature level 21.
+    #[prost(bool, tag = "12")]
+    pub with_lowest_offsets: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicasDescribed {
@@ -430,6 +433,27 @@ pub struct ReplicasDescribed {
     /// Older nodes send none.
     #[prost(message, repeated, tag = "6")]
     pub queue_findings: ::prost::alloc::vec::Vec<QueueFinding>,
+    #[prost(message, repeated, tag = "7")]
+    pub coordinator_offsets: ::prost::alloc::vec::Vec<CoordinatorOffsets>,
+}
+/// The answer of a coordinator that has confirmed its leadership.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CoordinatorOffsets {
+    #[prost(uint32, tag = "1")]
+    pub coordinator: u32,
+    /// Partitions in which its groups have committed nothing are left out.
+    #[prost(message, repeated, tag = "2")]
+    pub offsets: ::prost::alloc::vec::Vec<LowestOffset>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LowestOffset {
+    /// The log key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
 }
 /// A queue group that cannot deliver, or that keeps a log on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -449,7 +473,7 @@ pub struct QueueFinding {
     /// The reason of a pause.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
-    /// The part of the log that an idle group keeps.
+    /// The part of the log that the group keeps.
     #[prost(uint64, tag = "7")]
     pub kept_bytes: u64,
 }
@@ -479,6 +503,10 @@ pub mod queue_finding {
         Order = 8,
         Idle = 9,
         Transaction = 10,
+        /// Its unfinished messages take space on a full disk.
+        DiskFull = 11,
+        /// A consumer group has not read what the queue groups have finished.
+        Unread = 12,
     }
     impl Cause {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -498,6 +526,8 @@ pub mod queue_finding {
                 Self::Order => "CAUSE_ORDER",
                 Self::Idle => "CAUSE_IDLE",
                 Self::Transaction => "CAUSE_TRANSACTION",
+                Self::DiskFull => "CAUSE_DISK_FULL",
+                Self::Unread => "CAUSE_UNREAD",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -514,6 +544,8 @@ pub mod queue_finding {
                 "CAUSE_ORDER" => Some(Self::Order),
                 "CAUSE_IDLE" => Some(Self::Idle),
                 "CAUSE_TRANSACTION" => Some(Self::Transaction),
+                "CAUSE_DISK_FULL" => Some(Self::DiskFull),
+                "CAUSE_UNREAD" => Some(Self::Unread),
                 _ => None,
             }
         }
@@ -571,6 +603,8 @@ pub struct LedQueue {
     pub delayed: ::core::option::Option<u64>,
     #[prost(uint64, tag = "43")]
     pub leased: u64,
+    #[prost(bool, tag = "44")]
+    pub is_share_group: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LedGroup {

@@ -79,7 +79,9 @@ impl FeatureLevel {
     pub const NINETEEN: Self = Self::new(19);
     /// The grammar of conditions, and replays that compare each timestamp. Nothing new is stored.
     pub const CONDITIONS: Self = Self::new(20);
+    /// Committed offsets hold back freeing, compaction counts unfinished messages, and a queue's time to live is its own.
+    pub const DELETION_RULE: Self = Self::new(21);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::CONDITIONS;
+    pub const NEWEST: Self = Self::DELETION_RULE;
 }

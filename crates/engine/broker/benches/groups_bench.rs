@@ -79,6 +79,7 @@ async fn open(node: &Node, number: u64, clock: &Clock, partition: u32) -> Result
         clock: clock.clone(),
         producers: ProducerLimits::default(),
         cold_reads: ColdReads::new(4),
+        readers: Default::default(),
     });
     Ok(opened.await?)
 }

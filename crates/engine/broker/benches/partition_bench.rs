@@ -71,6 +71,7 @@ async fn open(options: &Options, clock: &Clock) -> Result<(DataDir, Partition), 
         clock: clock.clone(),
         producers: ProducerLimits::default(),
         cold_reads: ColdReads::new(4),
+        readers: Default::default(),
     })
     .await?;
     let started = clock.instant();

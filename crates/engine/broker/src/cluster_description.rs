@@ -7,6 +7,7 @@
 //! Never: makes up a missing answer: it stays missing. Never waits long for a node: that it does not answer is a
 //! result, too.
 
+mod consumers;
 mod counts;
 mod departure;
 mod queues;
@@ -255,6 +256,8 @@ impl ClusterDescription {
             self.ask_disk(move || logs.into_iter().for_each(|log| log.measure_disk(now))).await;
         }
         let queue_findings = if request.with_queue_findings { self.queue_findings().await } else { Vec::new() };
+        let coordinator_offsets =
+            if request.with_lowest_offsets { self.coordinator_offsets(&request.keys).await } else { Vec::new() };
         let mut replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
         if request.with_holes {
             self.add_holes(&mut replicas);
@@ -267,6 +270,7 @@ impl ClusterDescription {
             node: node.as_ref().map(wire::node),
             is_leaving,
             queue_findings,
+            coordinator_offsets,
             led_partitions: if request.with_led_partitions {
                 self.led_partitions(request.with_holes)
             } else {

@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use highwater_groups::consumer::Config;
-use highwater_metadata::{GROUPS_TOPIC, MetadataImage};
+use highwater_metadata::{GROUPS_TOPIC, MetadataImage, Topic};
 use highwater_storage::{Log, LogKey, RetentionPolicy, VoteFile};
 use highwater_types::partitioner::partition_of;
 use highwater_types::{NodeId, Offset, TopicName, TopicPartition};
@@ -204,9 +204,14 @@ impl Coordinator {
     }
 }
 
+/// Returns the topic whose partitions are the coordinators; `None` before the first use of any.
+pub(crate) fn topic(image: &MetadataImage) -> Option<&Topic> {
+    image.topic(&TopicName::new(GROUPS_TOPIC).ok()?).map(|topic| &**topic)
+}
+
 /// Returns the coordinator of a group or a transactional id; `None` before the first use of any.
 pub fn of_name(image: &MetadataImage, name: &str) -> Option<TopicPartition> {
-    let topic = image.topic(&TopicName::new(GROUPS_TOPIC).ok()?)?;
+    let topic = topic(image)?;
     Some(TopicPartition { topic: topic.id, partition: partition_of(name.as_bytes(), topic.partition_count()) })
 }
 

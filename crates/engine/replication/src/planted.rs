@@ -80,6 +80,18 @@ pub enum Bug {
     UnansweredRemovalConfirmed,
     /// The acknowledgement of a lock that has ended is confirmed.
     LostLockConfirmed,
+    /// On a full disk, retention waits for no queue group.
+    FullDiskTakesUnfinished,
+    /// Acked messages are freed although a consumer group has not read them.
+    CommitHoldsNothing,
+    /// A dead letter without a route is discarded although its queue promises to deliver it at least once.
+    UnroutedLetterDiscarded,
+    /// A new dead-letter exchange gets the messages that were discarded before it.
+    DiscardedLetterMoved,
+    /// The time to live of a named queue also applies to the other queue groups of its topic.
+    QueueTtlShared,
+    /// Compaction removes unfinished messages without counting them.
+    CompactionNotCounted,
 }
 
 #[cfg(debug_assertions)]

@@ -8,6 +8,7 @@
 //! arguments.
 
 pub mod consumer;
+pub mod deletion;
 mod memory;
 mod outbox;
 #[doc(hidden)]

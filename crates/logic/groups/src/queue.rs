@@ -50,7 +50,7 @@ pub use crate::consumer::ids::{GroupId, Moment, Ticket};
 pub use assignment::{Assigned, Assignee, Assignment, Reassigned};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
 pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig, ShareConfig};
-pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};
+pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState, TrimCause};
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
 pub use image::{DelayedSpan, Mark, Queue, QueuesImage};
 pub use lease_table::{LeaseTable, MessageState, Stats};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_groups::queue::{
     Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DelayedSpan, DropCause, Ending, GroupId, KeyHash,
     Message, OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason,
-    Scan, WorkerId, record,
+    Scan, TrimCause, WorkerId, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -32,6 +32,10 @@ const REPLAYS_IMAGE: &str = include_str!("fixtures/v1/queue_replays_image.hex");
 /// With the fields of feature level 19.
 const STANDBY: &str = include_str!("fixtures/v1/queue_standby.hex");
 const STANDBY_IMAGE: &str = include_str!("fixtures/v1/queue_standby_image.hex");
+
+/// With the fields of feature level 21.
+const DELETIONS: &str = include_str!("fixtures/v1/queue_deletions.hex");
+const DELETIONS_IMAGE: &str = include_str!("fixtures/v1/queue_deletions_image.hex");
 
 fn at(offset: u64) -> Offset {
     Offset::new(offset).unwrap()
@@ -109,7 +113,7 @@ fn records() -> Vec<QueueRecord> {
         of("mail", Change::Paused { pause: Some(pause) }),
         of("plain", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
         of("plain", Change::Paused { pause: None }),
-        of("plain", Change::Trimmed { start: at(50) }),
+        of("plain", Change::Trimmed { start: at(50), cause: TrimCause::Retention }),
         of("gone", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
         of("gone", Change::Deleted),
     ]
@@ -233,6 +237,31 @@ fn the_queues_of_a_standby_have_the_bytes_of_feature_level_19() {
     check_bytes(("queue_standby", STANDBY), records.clone(), &record::encode(&records), record::decode);
     records.iter().for_each(|record| standby.replay(record));
     check_bytes(("queue_standby_image", STANDBY_IMAGE), standby.clone(), &standby.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn the_counts_of_deleted_messages_have_the_bytes_of_feature_level_21() {
+    let dropped = |cause, start, end| Change::Dropped { cause, ranges: vec![range(start, end)] };
+    let changes = [
+        Change::Trimmed { start: at(4), cause: TrimCause::Request },
+        Change::Trimmed { start: at(10), cause: TrimCause::Retention },
+        dropped(DropCause::Expired, 10, 11),
+        dropped(DropCause::Discarded, 11, 13),
+        dropped(DropCause::Cancelled, 13, 16),
+        Change::Compacted { below: at(30), messages: 5 },
+        dropped(DropCause::Absent, 16, 21),
+    ];
+    let records = Vec::from(changes.map(|change| of("g", change)));
+    check_bytes(("queue_deletions", DELETIONS), records.clone(), &record::encode(&records), record::decode);
+    let mut image = Leader::new(config(), 0).image;
+    // The second replay must count nothing.
+    records.iter().chain(&records).for_each(|record| image.replay(record));
+    check_bytes(("queue_deletions_image", DELETIONS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+    let (_, queue) = image.queues().next().unwrap();
+    let wanted =
+        [("expired", 1), ("dead_letter", 2), ("cancelled", 3), ("request", 4), ("compaction", 5), ("retention", 6)];
+    assert_eq!(queue.deleted_counts(), wanted);
+    assert_eq!(queue.counts(), (0, 6, 15));
 }
 
 #[test]

@@ -147,7 +147,7 @@ impl World {
             }
             Op::Trim { by } => {
                 self.log_start = (self.log_start + by).min(self.leader.log_end);
-                self.send(Command::Trim { start: offset(self.log_start) });
+                self.send(Command::Trim { start: offset(self.log_start), cause: Default::default() });
             }
             Op::Configure(number) => self.send(Command::Configure { config: Box::new(config(self.order, number)) }),
             Op::Wait(ms) => self.wait(ms),
@@ -349,7 +349,7 @@ impl World {
         let (ending, ranges) = match change {
             Change::Acked { ranges } => (Ending::Acked, ranges.clone()),
             Change::Dropped { cause, ranges } => ((*cause).into(), ranges.clone()),
-            Change::Trimmed { start } => (Ending::Trimmed, vec![OffsetRange::new(Offset::ZERO, *start)]),
+            Change::Trimmed { start, .. } => (Ending::Trimmed, vec![OffsetRange::new(Offset::ZERO, *start)]),
             _ => (Ending::Unknown, Vec::new()),
         };
         let ended = ranges.iter().flat_map(|range| range.start.get()..range.end.get()).map(offset);
@@ -361,7 +361,7 @@ impl World {
             assert!(!self.leases.keys().any(is_moved), "a leased message was moved");
         }
         // No worker has a message that retention deleted.
-        if let Change::Trimmed { start } = change {
+        if let Change::Trimmed { start, .. } = change {
             self.leases.retain(|offset, _| offset >= start || self.retained.contains(offset));
         }
     }

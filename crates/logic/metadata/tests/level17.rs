@@ -104,14 +104,16 @@ fn the_parts_of_an_endpoints_subscription_come_and_go_together() {
 }
 
 #[test]
-fn only_a_subscription_with_a_dead_letter_queue_outlives_its_queue() {
-    let (id, dead) = ((SUBSCRIPTION_ID, Value::from("1")), (DEAD_LETTER_QUEUE, Value::from("dead")));
-    for (arguments, left) in [(Table::from([id.clone()]), 0), (Table::from([id, dead]), 1)] {
-        let (mut cluster, queue) = (with_topic(), SqsQueue::new("jobs".parse().unwrap(), Timestamp::from_ms(5)));
-        cluster.run(bind(binding("news", "jobs", arguments), true)).unwrap();
+fn a_subscription_outlives_its_queue() {
+    let id = (SUBSCRIPTION_ID, Value::from("1"));
+    let dead = (DEAD_LETTER_QUEUE, Value::from("dead"));
+    for arguments in [Table::default(), Table::from([id.clone()]), Table::from([id, dead])] {
+        let mut cluster = with_topic();
+        let queue = SqsQueue::new("jobs".parse().unwrap(), Timestamp::from_ms(5));
         cluster.run(Command::Sqs(SqsCommand::Create(queue.into()))).unwrap();
+        cluster.run(bind(binding("news", "jobs", arguments), true)).unwrap();
         cluster.run(Command::DeleteTopic { name: "jobs".parse().unwrap() }).unwrap();
-        assert_eq!(counts(&cluster), [0, 0, 0, left]);
+        assert_eq!(counts(&cluster), [0, 0, 0, 1]);
     }
 }
 

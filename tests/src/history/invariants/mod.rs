@@ -35,6 +35,7 @@ mod seeks_are_not_undone;
 mod story;
 mod topics_are_not_forgotten;
 mod transactions_are_atomic;
+mod unfinished_is_kept;
 mod watermarks_never_go_back;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ use serde::Serialize;
 use super::amqp::Amqp;
 use super::counts::{Counter, Counts};
 use super::job::{Job, Told};
+use super::keeping::Keeping;
 use super::member::Member;
 // The files of the invariants import these names from here, because they share one vocabulary.
 use super::event::{Answer, Call, Event, Fate, Kind, Partition, Replica, ReplicaEntry, Seen};
@@ -131,6 +133,7 @@ impl Default for Checker {
             seeks_are_not_undone::SeeksAreNotUndone,
             topics_are_not_forgotten::TopicsAreNotForgotten,
             transactions_are_atomic::TransactionsAreAtomic,
+            unfinished_is_kept::UnfinishedIsKept,
             watermarks_never_go_back::WatermarksNeverGoBack,
         ];
         Self { past: Past::default(), counter: Counter::default(), invariants: invariants.into() }

@@ -13,6 +13,7 @@ use highwater_types::{NodeId, Operation, TopicId, open_transaction};
 
 use crate::Service;
 use crate::queues::Declared;
+use crate::sqs::SqsService;
 use crate::topology::VirtualHost;
 
 /// The most queues that are listed for one cause. The rest is counted.
@@ -48,6 +49,7 @@ impl Service {
                 }
             }
         }
+        health.notices.extend(SqsService(self.clone()).missing_protections());
         health
     }
 
@@ -62,12 +64,15 @@ impl Service {
             return is_visible.then(|| format!("AMQP {queue}"));
         };
         let topic = image.topic_by_id(TopicId::from_bytes(id))?;
+        let is_consumer = finding.cause() == Cause::Unread;
+        let kind = if is_consumer { "consumer" } else { "queue" };
         let name = match topic.partition_count() {
-            1 => format!("queue group '{group}' of topic '{}'", topic.name),
-            _ => format!("queue group '{group}' in partition {partition} of topic '{}'", topic.name),
+            1 => format!("{kind} group '{group}' of topic '{}'", topic.name),
+            _ => format!("{kind} group '{group}' in partition {partition} of topic '{}'", topic.name),
         };
         let is_visible = self.may(&Access::topic(Operation::Describe, topic.name.as_str())) && self.sees_group(group);
-        is_visible.then(|| match Declared::of(image, topic.id, group) {
+        let declared = if is_consumer { None } else { Declared::of(image, topic.id, group) };
+        is_visible.then(|| match declared {
             Some(Declared::Amqp(queue)) => format!("AMQP {queue} ({name})"),
             Some(Declared::Sqs(queue)) => format!("SQS queue '{}' ({name})", queue.name.as_str()),
             None => name,
@@ -81,6 +86,7 @@ fn describe(name: &str, finding: &QueueFinding, why: &str) -> String {
         Cause::Idle => {
             format!("{name} keeps about {} MiB on disk that another group has finished: {why}", kept_bytes >> 20)
         }
+        Cause::DiskFull | Cause::Unread => format!("{name} keeps about {} MiB on disk: {why}", kept_bytes >> 20),
         Cause::Paused | Cause::Breaker if reason.is_empty() => format!("{name} delivers nothing: {why}"),
         Cause::Paused | Cause::Breaker => format!("{name} delivers nothing: {why} ({reason})"),
         Cause::Transaction => format!("{name} delivers nothing: {why} for {seconds} s"),
@@ -124,6 +130,16 @@ const fn explain(cause: Cause) -> (&'static str, &'static str) {
         ),
         Cause::Transaction => ("its next messages wait for a transaction that has been open", open_transaction::ADVICE),
         Cause::Idle => ("it has no workers", "start its workers, or remove it with `highwater queue delete`"),
+        Cause::DiskFull => (
+            "it has unfinished messages, which a full disk does not delete",
+            "start its workers, or give its messages up with `highwater queue purge TOPIC --group GROUP` and \
+             `highwater dlq drop`, or with `highwater queue delete`",
+        ),
+        Cause::Unread => (
+            "it has unread messages, which stay until its committed offset expires",
+            "start its consumers, or give its messages up with `highwater group seek GROUP --topic TOPIC --to end` or \
+             `highwater group delete GROUP`",
+        ),
         Cause::Unspecified => {
             ("its leader knows a cause that this version does not", "ask a node of the newer version")
         }

@@ -26,6 +26,16 @@ impl Service {
         }
     }
 
+    /// Returns whether a topic has consumer groups or share groups, for which its `retention.ms` does not wait.
+    async fn has_readers_by_age(&self, topic: &Topic) -> bool {
+        let (_, mut partitions) = self.cluster_description.count_partitions(false, false).await;
+        partitions.retain(|id, _| id.topic == topic.id);
+        if partitions.values().flat_map(|counts| &counts.queues).any(|queue| queue.is_share_group) {
+            return true;
+        }
+        self.cluster_description.count_groups(partitions).await.iter().any(|group| !group.lag_records.is_empty())
+    }
+
     /// Changes the retention of a queue's topic. That of a topic with other readers is only ever extended here.
     pub(crate) async fn set_queue_history(
         &self,
@@ -36,10 +46,9 @@ impl Service {
         let (topic_name, partition) = (name.clone(), Some(0));
         self.describe_queue(v1::DescribeQueueRequest { topic: topic_name, group: group.clone(), partition }).await?;
         let is_own = self.declared(&name, &group).is_some_and(|queue| !queue.is_adopted());
-        if let (true, kept_ms) = history_of(&topic)
-            && !is_own
-            && kept_ms.is_none_or(|ms| ms > keep_ms)
-        {
+        let kept_ms = topic.settings.retention_ms();
+        let shortens = !is_own && kept_ms.is_none_or(|ms| ms > keep_ms);
+        if shortens && (history_of(&topic).0 || keep_ms > 0 && self.has_readers_by_age(&topic).await) {
             let kept =
                 kept_ms.map_or_else(|| "without a time limit".to_owned(), |ms| format!("for {}", rounded_duration(ms)));
             return Err(ApiError::invalid(format!(

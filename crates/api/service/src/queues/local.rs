@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::partition::PartitionHandle;
 pub(crate) use highwater_broker::queues::OpenStream as Presence;
 use highwater_broker::queues::{Lent, QueueError, QueueHandle, WorkerCount, received};
-use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, WorkerId};
+use highwater_groups::queue::{Answer, Command, GroupId, OnExpiry, QueueConfig, WorkerId};
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot::Receiver;
 
@@ -96,6 +96,10 @@ impl LocalQueue {
     pub(crate) async fn declare(&self, configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig) -> Result<()> {
         let Some(old) = self.config() else { return self.create(configure(None), Offset::ZERO).await };
         let config = configure(Some(old));
+        if old.on_expiry == OnExpiry::Drop && config.on_expiry == OnExpiry::Dead {
+            // The queue gets a dead-letter exchange, and its mover may not have seen all earlier deaths.
+            self.discard_dead().await?;
+        }
         if config != old {
             self.configure(config).await?;
         }

@@ -41,6 +41,8 @@ impl Source for QueueSource {
                 conditions.iter().map(|it| ((&*it.topic, &*it.group, it.partition), it)).collect();
             let (mut named, no_condition) = (Named::new(), v1::QueueCondition::default());
             let (mut metrics, mut activities, mut count) = (METRICS, ACTIVITY_METRICS, 0);
+            let mut deleted =
+                Family::counter("queue_messages_deleted", "Messages that ended without an ack, by reason");
             for (at, handle) in self.0.router.open_partitions() {
                 let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
                     continue;
@@ -55,8 +57,12 @@ impl Source for QueueSource {
                     let (condition, names) =
                         (condition.copied().unwrap_or(&no_condition), listing(&image, topic, group.as_str()));
                     let (topic, partition) = (topic.name.to_string(), at.partition.to_string());
-                    let labels =
-                        Labels::new([("topic", topic), ("partition", partition), ("group", group.to_string())]);
+                    let place = [("topic", topic), ("partition", partition), ("group", group.to_string())];
+                    for (reason, messages) in queue.deleted_counts().into_iter().filter(|(_, messages)| *messages > 0) {
+                        let [topic, partition, group] = place.clone();
+                        deleted.push(Labels::new([topic, partition, group, ("reason", reason.to_owned())]), messages);
+                    }
+                    let labels = Labels::new(place);
                     let leased = handle.queues().activity().load(group).map_or(0, |load| load.leased as u64);
                     let waiting = (condition.role() == QueueRole::DeadLetters)
                         .then(|| handle.open_messages(queue).saturating_sub(leased));
@@ -76,7 +82,7 @@ impl Source for QueueSource {
                 .into_iter()
                 .map(|(family, _)| family)
                 .chain(activities.map(|(family, _)| family))
-                .chain([named.dead, named.info, named.age, named.silence, named.stuck, omitted])
+                .chain([deleted, named.dead, named.info, named.age, named.silence, named.stuck, omitted])
                 .collect()
         })
     }
@@ -162,7 +168,7 @@ const METRICS: [(Family, Reading); 5] = [
     (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |queue, _| {
         queue.counts().1.into()
     }),
-    (Family::counter("queue_messages_trimmed", "Messages that retention removed before they were done"), |queue, _| {
+    (Family::counter("queue_messages_trimmed", "Messages that the log lost before they were done"), |queue, _| {
         queue.counts().2.into()
     }),
 ];

@@ -1,27 +1,32 @@
 //! The one mover of dead letters, to an exchange or to a dead-letter queue.
 //!
 //! Invariant: a dead message is dropped only after every queue that it is routed to has stored it. A failure in between
-//! repeats the move with the same stamps. Of the messages without a route, a durable queue keeps the newest as
-//! ordinary dead letters.
+//! repeats the move with the same stamps. A message without a route waits for one if the rule for deleting says so.
+//! Otherwise it is discarded for good, and a durable queue keeps the newest of those for operators.
 //!
 //! Each target has a backlog of its own, so one that is full or away delays no other.
 
 mod backlog;
 mod rule;
 mod task;
+mod unrouted;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use highwater_broker::planted::{Bug, is_planted};
+use highwater_groups::deletion::{Cause, waits_for};
 use highwater_groups::queue::{DeathCause, Entry, EntryState};
 use highwater_routing::message::{DeathReason, Message};
 use highwater_runtime::admission::ByteBudget;
-use highwater_types::{FeatureLevel, Holes, Offset, Timestamp};
+use highwater_types::{Holes, LogIndex, Offset, Timestamp};
 
-use self::backlog::{Backlog, Letter, Source};
+use self::backlog::{Backlog, Ended, Letter, Source};
 pub(crate) use self::rule::Rule;
 pub(crate) use self::task::Movers;
+pub(super) use self::unrouted::DISCARDED;
+use self::unrouted::{Discarded, Waiting};
 use super::local::from;
 use super::{Body, Delay, Download, LocalQueue, Pending, Records};
 use crate::Result;
@@ -33,8 +38,6 @@ use crate::service::Service;
 pub(crate) const OVER_LENGTH: &str = "the queue exceeded its length limit";
 /// The most messages and bytes that are routed or sent at once.
 const MOVED_MAX: (usize, usize) = (1_000, 2 << 20);
-/// The most messages and bytes that are kept. Retention can copy so much out of the log, so they do not hold its segments.
-const KEPT_MAX: (usize, usize) = (1_000, 8 << 20);
 
 struct Death {
     offset: Offset,
@@ -49,6 +52,9 @@ struct Routed {
     /// Tells the deaths of a message that was redriven apart.
     at: Timestamp,
     missing_copies: usize,
+    /// True once some target has stored it.
+    is_stored: bool,
+    size: usize,
 }
 
 pub(crate) struct Mover {
@@ -60,8 +66,8 @@ pub(crate) struct Mover {
     pub(crate) has_deaths: bool,
     /// Shared only while the engine is inspected.
     routed: Arc<BTreeMap<Offset, Routed>>,
-    /// The sizes of those without a target.
-    kept: BTreeMap<Offset, usize>,
+    discarded: Discarded,
+    waiting: Waiting,
     backlogs: BTreeMap<Address, Backlog>,
     /// Where the search for new dead messages goes on, if one runs.
     search_from: Option<Offset>,
@@ -74,11 +80,12 @@ pub(crate) struct Mover {
     dropping: Option<(Pending, Vec<Offset>)>,
     /// True until the messages that were dead before this mover have been seen. Their move may have begun.
     is_resuming: bool,
+    has_warned: bool,
 }
 
 impl Mover {
     pub(crate) fn new(service: Service, queue: LocalQueue, rule: Rule) -> Self {
-        let (records, routed, kept, backlogs, search_from, download, finished, dropping) = Default::default();
+        let (records, routed, backlogs, search_from, download, finished, dropping) = Default::default();
         Self {
             service,
             queue,
@@ -86,7 +93,8 @@ impl Mover {
             records,
             has_deaths: true,
             routed,
-            kept,
+            discarded: Discarded::default(),
+            waiting: Waiting::default(),
             backlogs,
             search_from,
             download,
@@ -94,23 +102,24 @@ impl Mover {
             dropping,
             copied: BTreeMap::new(),
             is_resuming: true,
+            has_warned: false,
         }
     }
 
     pub(crate) fn is_busy(&self) -> bool {
         self.has_deaths
             || self.search_from.is_some()
-            || !self.backlogs.is_empty()
+            || self.has_backlog()
             || !self.finished.is_empty()
             || self.dropping.is_some()
     }
 
     pub(crate) fn has_backlog(&self) -> bool {
-        !self.backlogs.is_empty()
+        !self.backlogs.is_empty() || !self.waiting.offsets.is_empty()
     }
 
-    /// Returns the dead messages that a target holds up, in order. For clients they are still in this queue, unlike those
-    /// that are on their way.
+    /// Returns the dead messages that wait for a target or a route, in order. For clients they are still in this queue,
+    /// unlike those that are on their way.
     pub(crate) fn stalled(&self) -> Vec<Offset> {
         let now = self.service.clock.instant();
         let offset_of = |letter: &Letter| match letter.source {
@@ -118,6 +127,7 @@ impl Mover {
             Source::Refused { .. } => None,
         };
         let mut offsets: Vec<_> = self.backlogs.values().flat_map(|it| it.stalled(now)).filter_map(offset_of).collect();
+        offsets.extend(&self.waiting.offsets);
         offsets.sort_unstable();
         offsets.dedup();
         offsets
@@ -138,8 +148,7 @@ impl Mover {
         let stalled = self.stalled();
         for offsets in stalled.chunks(MOVED_MAX.0) {
             self.queue.drop_dead(offsets).await?.await?;
-            let routed = Arc::make_mut(&mut self.routed);
-            offsets.iter().for_each(|offset| _ = routed.remove(offset));
+            offsets.iter().for_each(|offset| self.forget(*offset));
         }
         Ok(stalled.len() as u64)
     }
@@ -179,13 +188,17 @@ impl Mover {
             offsets.iter().for_each(|offset| _ = routed.remove(offset));
             (self.dropping, has_step) = (None, true);
         }
+        if self.search_from.is_none() && self.waiting.poll_pause(context).is_ready() {
+            self.review_waiting();
+            has_step = true;
+        }
         let mut copies = Vec::new();
         for (address, backlog) in &mut self.backlogs {
-            let mut stored = Vec::new();
-            has_step |= backlog.poll_idle(context, &mut stored).is_ready();
-            copies.extend(stored.into_iter().map(|letter| (*address, letter)));
+            let mut ended = Vec::new();
+            has_step |= backlog.poll_idle(context, &mut ended).is_ready();
+            copies.extend(ended.into_iter().map(|ended| (*address, ended)));
         }
-        copies.iter().for_each(|(address, letter)| self.note_copy(*address, letter));
+        copies.iter().for_each(|(address, ended)| self.note_end(*address, ended));
         if has_step || !copies.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
     }
 
@@ -207,17 +220,14 @@ impl Mover {
             // The first message of a FIFO group may have died behind the search, together with later ones before it.
             self.search_from = self.route_some(if self.rule.is_fifo() { Offset::ZERO } else { start }).await?;
             self.is_resuming &= self.search_from.is_some();
-            let evicted = self.evict();
-            self.finished.extend(evicted);
         }
+        self.finished.extend(self.discarded.evict());
         if self.dropping.is_none() && !self.finished.is_empty() {
             let offsets: Vec<Offset> = self.finished.drain(..self.finished.len().min(MOVED_MAX.0)).collect();
             self.dropping = Some((self.queue.drop_dead(&offsets).await?, offsets));
         }
         for (target, deaths) in std::mem::take(&mut self.copied) {
-            if self.rule.is_durable() && self.service.router.image().feature_level() >= FeatureLevel::FOURTEEN {
-                self.queue.note_copies(target, deaths).await?;
-            }
+            self.queue.note_copies(target, deaths).await?;
         }
         self.backlogs.retain(|_, backlog| !backlog.is_empty());
         let (bytes_max, mut revived) = (MOVED_MAX.1 / self.backlogs.len().max(1), Vec::new());
@@ -234,7 +244,8 @@ impl Mover {
 
     /// Routes the first new dead messages from an offset on, and returns where to go on.
     async fn route_some(&mut self, start: Offset) -> Result<Option<Offset>> {
-        let (routed, mut revived): (_, Vec<Offset>) = (Arc::clone(&self.routed), self.kept.keys().copied().collect());
+        let routed = Arc::clone(&self.routed);
+        let mut revived: Vec<Offset> = self.discarded.0.keys().copied().collect();
         let changes = self.queue.inspect(move |_, queue, _| {
             let is_new = |death: &Death| routed.get(&death.offset).is_none_or(|known| known.at != death.at);
             revived.retain(|offset| {
@@ -246,10 +257,7 @@ impl Mover {
             )
         });
         let ((new, revived), mut bytes) = (changes.await?, 0);
-        for offset in revived {
-            self.kept.remove(&offset);
-            Arc::make_mut(&mut self.routed).remove(&offset);
-        }
+        revived.into_iter().for_each(|offset| self.forget(offset));
         for (count, death) in new.into_iter().enumerate() {
             if count == MOVED_MAX.0 || bytes >= MOVED_MAX.1 {
                 return Ok(Some(death.offset));
@@ -271,14 +279,60 @@ impl Mover {
         let sender = self.rule.sender() ^ at.as_ms().cast_unsigned();
         let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
         let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay: Delay::default() };
-        let (size, missing) = message.map(|message| (message.size(), self.route(message, letter))).unwrap_or_default();
-        Arc::make_mut(&mut self.routed).insert(offset, Routed { at, missing_copies: missing.unwrap_or(0) });
+        let size = message.as_ref().map_or(0, Body::size);
+        let is_discarded =
+            self.is_resuming && self.queue.has_copy(DISCARDED, offset) && !is_planted(Bug::DiscardedLetterMoved);
+        let revision = self.service.router.image().revision();
+        let has_record = message.is_some();
+        let missing = if is_discarded { None } else { message.and_then(|message| self.route(message, letter)) };
+        self.forget(offset);
+        let routed = Routed { at, missing_copies: missing.unwrap_or(0), is_stored: false, size };
+        Arc::make_mut(&mut self.routed).insert(offset, routed);
         match missing {
             Some(1..) => {}
-            None if self.rule.is_durable() => drop(self.kept.insert(offset, size)),
-            _ => self.finished.push(offset),
+            Some(0) => self.finished.push(offset),
+            None if is_discarded || (!has_record && self.rule.is_durable()) => {
+                self.discarded.0.insert(offset, size);
+            }
+            None => self.note_unrouted(offset, routed, revision),
         }
         size
+    }
+
+    /// Decides about a dead message that no target has taken, and for which none is left.
+    fn note_unrouted(&mut self, offset: Offset, Routed { at, size, .. }: Routed, routed_at: Option<LogIndex>) {
+        let reader = self.rule.reader(&self.service.router.image());
+        if waits_for(Cause::NoRoute, reader) && !is_planted(Bug::UnroutedLetterDiscarded) {
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!(
+                    queue = self.rule.source_name(),
+                    "dead letters stay in their queue until its dead-letter exchange has a route for them"
+                );
+            }
+            self.waiting.add(offset, size, routed_at);
+        } else if self.rule.is_durable() {
+            self.discarded.0.insert(offset, size);
+            self.copied.entry(DISCARDED).or_default().push((offset, at));
+        } else {
+            self.finished.push(offset);
+        }
+    }
+
+    /// Has the messages that wait for a route found again, if there may be one now, or an operator has taken some.
+    fn review_waiting(&mut self) {
+        let has_fewer = self.queue.dead_count() + self.dropping.as_ref().map_or(0, |(_, offsets)| offsets.len())
+            < self.routed.len();
+        if has_fewer || self.waiting.may_have_route(self.service.router.image().revision()) {
+            std::mem::take(&mut self.waiting).offsets.into_iter().for_each(|offset| self.forget(offset));
+            self.is_resuming = true;
+            self.search_from = Some(Offset::ZERO);
+        }
+    }
+
+    fn forget(&mut self, offset: Offset) {
+        self.discarded.0.remove(&offset);
+        self.waiting.offsets.remove(&offset);
+        Arc::make_mut(&mut self.routed).remove(&offset);
     }
 
     /// Adds a letter to the backlogs of the targets that lack it, and returns their number; `None` if it has no route.
@@ -297,13 +351,15 @@ impl Mover {
         has_route.then_some(addresses.len())
     }
 
-    fn note_copy(&mut self, address: Address, letter: &Letter) {
+    fn note_end(&mut self, address: Address, Ended { letter, is_stored }: &Ended) {
         let Some((offset, routed)) = self.routed_as(letter) else { return };
         routed.missing_copies = routed.missing_copies.saturating_sub(1);
-        if routed.missing_copies == 0 {
-            self.finished.push(offset);
-        } else {
-            self.copied.entry(target_of(address)).or_default().push((offset, letter.stamp.since));
+        routed.is_stored |= is_stored;
+        match *routed {
+            Routed { missing_copies: 0, is_stored: true, .. } => self.finished.push(offset),
+            routed @ Routed { missing_copies: 0, .. } => self.note_unrouted(offset, routed, None),
+            Routed { at, .. } if *is_stored => self.copied.entry(target_of(address)).or_default().push((offset, at)),
+            Routed { .. } => {}
         }
     }
 
@@ -311,18 +367,6 @@ impl Mover {
     fn routed_as(&mut self, letter: &Letter) -> Option<(Offset, &mut Routed)> {
         let Source::Stored(offset) = letter.source else { return None };
         Some((offset, Arc::make_mut(&mut self.routed).get_mut(&offset).filter(|it| it.at == letter.stamp.since)?))
-    }
-
-    /// Returns the oldest kept messages that are over the limits.
-    fn evict(&mut self) -> Vec<Offset> {
-        let (mut bytes, mut evicted) = (self.kept.values().sum::<usize>(), Vec::new());
-        while (self.kept.len() > KEPT_MAX.0 || bytes > KEPT_MAX.1)
-            && let Some((offset, size)) = self.kept.pop_first()
-        {
-            bytes -= size;
-            evicted.push(offset);
-        }
-        evicted
     }
 }
 

@@ -32,10 +32,15 @@ pub(super) struct Cluster {
     pub(super) user: Option<&'static str>,
 }
 
+/// Returns the seeds that the environment asks for; by default, so many from 1 on.
+pub(super) fn seeds(count: usize) -> impl Iterator<Item = u64> {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<usize>().unwrap());
+    (number("HIGHWATER_FIRST_SEED").unwrap_or(1) as u64..).take(number("HIGHWATER_SEEDS").unwrap_or(count))
+}
+
 /// Runs a test once for each seed.
 pub(super) fn simulate(size: usize, test: impl AsyncFn(&Cluster)) {
-    let number = |name| std::env::var(name).map_or(1, |text| text.parse::<u64>().unwrap());
-    for seed in (number("HIGHWATER_FIRST_SEED")..).take(number("HIGHWATER_SEEDS") as usize) {
+    for seed in seeds(1) {
         simulate_seed(seed, size, &test);
     }
 }

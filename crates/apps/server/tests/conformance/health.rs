@@ -20,7 +20,7 @@ pub(super) async fn health(cluster: &Cluster) -> String {
     let v1::ClusterHealthResponse { problems, notices } = found.await.unwrap();
     let problems = problems.into_iter().map(|problem| format!("problem: {}\n", problem.text));
     let notices = notices.into_iter().map(|notice| format!("notice: {}\n", notice.text));
-    problems.chain(notices).filter(|line| line.contains("queue ")).collect()
+    problems.chain(notices).filter(|line| line.contains("queue ") || line.contains("consumer group ")).collect()
 }
 
 async fn expect(cluster: &Cluster, kind: &str, cause: &str) {
@@ -169,5 +169,18 @@ fn a_group_without_workers_is_named_when_it_alone_keeps_the_log() {
         expect(cluster, "notice: queue group 'archive'", "keeps about 34 MiB").await;
         cluster.ask(&format!("POST /v1/queues/{QUEUE}/archive/receive"), json!({})).await;
         assert_eq!(health(cluster).await, "", "it has a worker");
+    });
+}
+
+#[test]
+fn a_protection_that_an_sqs_queue_asks_for_in_vain_is_a_notice() {
+    let policy = |effect| json!({"Statement": [{"Effect": effect, "Principal": "*", "Action": "sqs:*"}]}).to_string();
+    simulate(1, async |cluster| {
+        let client = super::sqs_queues::create(cluster, "source", QUEUE).await;
+        let set = |attributes| client.call("SetQueueAttributes", json!({"QueueUrl": QUEUE, "Attributes": attributes}));
+        set(json!({"Policy": policy("Deny")})).await;
+        expect(cluster, "notice", "a Deny statement is not evaluated").await;
+        set(json!({"Policy": policy("Allow"), "KmsMasterKeyId": "key"})).await;
+        expect(cluster, "notice", "stored unencrypted").await;
     });
 }

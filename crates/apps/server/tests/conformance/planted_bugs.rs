@@ -17,6 +17,7 @@ use super::consumer_members::come_and_go_during;
 use super::drivers::{QUEUE, Scene, amqp, share, sqs};
 use super::machine::Power;
 use super::random::work_during;
+use super::random_deletions::combine;
 
 const WRITES: u64 = 24;
 
@@ -78,6 +79,36 @@ fn a_member_gets_a_partition_before_it_is_released() {
     is_found(of_groups::plant, of_groups::Bug::GivenBeforeReleased, "one_reader_a_partition", 1, async |cluster| {
         come_and_go_during(cluster, pass_seconds(10)).await
     });
+}
+
+#[test]
+fn a_full_disk_takes_unfinished_messages() {
+    is_found(plant, Bug::FullDiskTakesUnfinished, "unfinished_is_kept", 1, combine);
+}
+
+#[test]
+fn acks_free_what_a_consumer_group_has_not_read() {
+    is_found(plant, Bug::CommitHoldsNothing, "unfinished_is_kept", 1, combine);
+}
+
+#[test]
+fn an_at_least_once_dead_letter_is_discarded() {
+    is_found(plant, Bug::UnroutedLetterDiscarded, "unfinished_is_kept", 1, combine);
+}
+
+#[test]
+fn a_new_policy_revives_a_discarded_message() {
+    is_found(plant, Bug::DiscardedLetterMoved, "unfinished_is_kept", 1, combine);
+}
+
+#[test]
+fn the_time_to_live_of_one_queue_applies_to_another() {
+    is_found(plant, Bug::QueueTtlShared, "unfinished_is_kept", 1, combine);
+}
+
+#[test]
+fn compaction_counts_nothing() {
+    is_found(plant, Bug::CompactionNotCounted, "unfinished_is_kept", 1, combine);
 }
 
 /// Writes to two topics together, cuts the power after some seconds, and returns how many records the second one has kept.

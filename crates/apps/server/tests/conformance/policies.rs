@@ -13,7 +13,7 @@ use super::machine::Power;
 use super::random::random_faults_lose_and_repeat_nothing;
 use crate::amqp::harness::{Client, get};
 
-async fn set_policy(cluster: &Cluster, queue: &str, definition: Value) {
+pub(super) async fn set_policy(cluster: &Cluster, queue: &str, definition: Value) {
     let policy = json!({"pattern": format!("^{queue}$"), "definition": definition});
     until("the policy is set", async || {
         cluster.http(2, "PUT /api/policies/%2F/p", "", &policy).await;

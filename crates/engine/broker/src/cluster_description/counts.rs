@@ -51,6 +51,7 @@ impl PartitionCounts {
                 pinned_workers: workers.pinned,
                 delayed: load.map(|load| load.delayed as u64),
                 leased: load.map_or(0, |load| load.leased as u64),
+                is_share_group: queue.config().is_share_group(),
             }
         });
         let (held, holes) = (OffsetRange::new(marks.log_start, marks.committed), handle.holes());
@@ -161,7 +162,7 @@ impl ClusterDescription {
         }
     }
 
-    async fn ask_all(&self, request: DescribeReplicas) -> Vec<ReplicasDescribed> {
+    pub(super) async fn ask_all(&self, request: DescribeReplicas) -> Vec<ReplicasDescribed> {
         let request = DescribeReplicas { only_node: true, ..request };
         let others = self.ask(self.others(), &request).await;
         let own = self.answer(&request).await;

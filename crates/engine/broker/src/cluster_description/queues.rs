@@ -6,19 +6,25 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use highwater_groups::queue::{GroupId, Queue};
 use highwater_metadata::QueueRetention;
 use highwater_proto::internal::v1::QueueFinding;
 use highwater_proto::internal::v1::queue_finding::Cause;
 use highwater_types::{OffsetRange, TopicPartition};
+use tokio::time::timeout;
 
 use super::{ClusterDescription, TRANSACTION_OVERDUE_MS};
 use crate::decisions::SharedImage;
-use crate::partition::PartitionHandle;
+use crate::partition::{PartitionHandle, SlowestConsumer};
 use crate::queues::Activity;
 
-/// The size from which the part of a log that a queue group without workers keeps is reported.
+/// The size from which the part of a log that a group keeps is reported.
 const KEPT_BYTES_MIN: u64 = 32 << 20;
+/// The same while the partition refuses records for lack of space.
+const KEPT_ON_FULL_DISK_BYTES_MIN: u64 = 1 << 20;
+/// The part of the time for its answer in which a node waits for the coordinators.
+const COORDINATORS_TIMEOUT: Duration = Duration::from_millis(600);
 /// The most findings in the report of a node, which bounds its size.
 const FINDINGS_MAX: usize = 10_000;
 /// The most characters of the reason of a pause in a finding.
@@ -55,9 +61,16 @@ impl ClusterDescription {
         }
         let follows_queues =
             |topic| image.topic_by_id(topic).is_some_and(|it| it.settings.retention_queues() != QueueRetention::None);
-        led.retain(|(id, handle)| handle.size_bytes() >= KEPT_BYTES_MIN && follows_queues(id.topic));
+        led.retain(|(id, handle)| {
+            let waits_for_groups = follows_queues(id.topic) || handle.owning_group().is_some() || handle.is_held_back();
+            waits_for_groups && handle.size_bytes() >= reported_bytes_min(handle)
+        });
         if !led.is_empty() {
-            let find = move || led.iter().flat_map(|(id, handle)| idle_groups(*id, handle)).collect::<Vec<_>>();
+            let slowest = join_all(led.iter().map(|(_, handle)| slowest_consumer(handle))).await;
+            let find = move || {
+                let both = led.iter().zip(slowest);
+                both.flat_map(|((id, handle), slowest)| holders(*id, handle, slowest.as_ref())).collect::<Vec<_>>()
+            };
             findings.extend(self.ask_disk(find).await.unwrap_or_default());
         }
         findings.sort_by_key(|finding| finding.cause);
@@ -108,7 +121,41 @@ fn behind_transaction(id: TopicPartition, handle: &PartitionHandle) -> Vec<Queue
     image.queues().filter(waits).map(found).collect()
 }
 
-/// Returns the queue groups without workers that keep much of what another one has finished. May wait for the disk.
+/// Returns the slowest consumer group of a partition that has waited for one, unless the coordinators are late.
+async fn slowest_consumer(handle: &PartitionHandle) -> Option<SlowestConsumer> {
+    timeout(COORDINATORS_TIMEOUT, handle.holding_consumer()).await.ok()?
+}
+
+fn reported_bytes_min(handle: &PartitionHandle) -> u64 {
+    if handle.replica().check_room().is_ok() { KEPT_BYTES_MIN } else { KEPT_ON_FULL_DISK_BYTES_MIN }
+}
+
+/// Returns the groups for which much of a log stays on disk. May wait for the disk.
+fn holders(id: TopicPartition, handle: &PartitionHandle, slowest: Option<&SlowestConsumer>) -> Vec<QueueFinding> {
+    let keeping = |group: &str, cause: Cause, offsets: OffsetRange| {
+        let kept_bytes = handle.log().bytes_within(offsets);
+        in_partition(
+            id,
+            QueueFinding { group: group.to_owned(), cause: cause.into(), kept_bytes, ..Default::default() },
+        )
+    };
+    let end = handle.last_stable();
+    let mut found = Vec::new();
+    if let Some(slowest) = slowest {
+        found.push(keeping(&slowest.group, Cause::Unread, OffsetRange::new(slowest.offset.min(end), end)));
+    }
+    if handle.replica().check_room().is_ok() {
+        found.extend(idle_groups(id, handle));
+    } else {
+        for (group, queue) in handle.queues().image().queues() {
+            found.push(keeping(group.as_str(), Cause::DiskFull, OffsetRange::new(queue.first_in_log().min(end), end)));
+        }
+    }
+    found.retain(|finding| finding.kept_bytes >= reported_bytes_min(handle));
+    found
+}
+
+/// Returns the queue groups without workers, each with the size of what it keeps and another one has finished.
 fn idle_groups(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
     let image = handle.queues().image();
     let counted: Vec<_> = image.queues().map(|(group, queue)| (group, queue, handle.open_messages(queue))).collect();
@@ -120,7 +167,7 @@ fn idle_groups(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding
         let bytes = handle.log().bytes_within(OffsetRange::new(queue.first_in_log(), handle.last_stable()));
         let kept_bytes = bytes / open * (open - fewest);
         let found = QueueFinding { kept_bytes, ..finding(&(group.clone(), Cause::Idle, Duration::ZERO)) };
-        (kept_bytes >= KEPT_BYTES_MIN).then(|| in_partition(id, found))
+        Some(in_partition(id, found))
     };
     counted.into_iter().filter_map(idle).collect()
 }

@@ -223,7 +223,7 @@ async fn a_full_disk_refuses_what_writes_and_answers_the_rest() {
 async fn topics_that_go_take_their_offsets_along() {
     let running = Running::new().await;
     running.commit("readers", 7).await.unwrap();
-    let topic = |id: TopicId| highwater_metadata::Topic {
+    let topic = |id: TopicId| Topic {
         id,
         name: TopicName::new("orders").unwrap(),
         created_at: highwater_types::Timestamp::from_ms(0),

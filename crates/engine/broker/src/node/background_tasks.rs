@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_storage::JournalOptions;
 use highwater_types::FeatureLevel;
+use tokio::sync::mpsc;
 
 use super::disk_shares::DiskShares;
 use super::metadata::Metadata;
@@ -14,6 +15,7 @@ use super::supervise::NodeFailure;
 use super::{Node, address_book, compaction, contact, disk_watch, journal, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
+use crate::partition::ConsumerQuery;
 
 impl Node {
     /// Starts the tasks that have to run before anything is opened that may have to elect a leader.
@@ -26,7 +28,12 @@ impl Node {
     }
 
     /// Starts all other tasks.
-    pub(super) fn start_tasks(&self, clock: &Clock, maintenance_pause: Duration) {
+    pub(super) fn start_tasks(
+        &self,
+        clock: &Clock,
+        maintenance_pause: Duration,
+        queries: mpsc::Receiver<ConsumerQuery>,
+    ) {
         let (tasks, failures, node) = (&self.tasks, &self.failures, self.identity.node);
         let (images, controller) = (&self.metadata.image, &self.metadata.controller);
         let gate = self.router.disk_gate();
@@ -65,6 +72,8 @@ impl Node {
         let compaction =
             compaction::run(self.router.clone(), self.cluster_description.clone(), failures.clone(), maintenance_pause);
         failures.spawn_background(tasks, "compaction", compaction);
+        let consumers = self.cluster_description.clone().answer_consumer_queries(queries);
+        failures.spawn_background(tasks, "slowest consumers", consumers);
         let offload = super::offload::run(
             self.router.clone(),
             self.partitions.tier().cloned(),

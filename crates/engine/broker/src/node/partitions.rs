@@ -39,7 +39,7 @@ use super::{on_disk, replica_generation};
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
 use crate::disk_gate::DiskGate;
-use crate::partition::{ColdReads, log_key};
+use crate::partition::{ColdReads, TopicReaders, log_key};
 use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::restore::LastRecords;
@@ -90,6 +90,7 @@ pub(super) struct PartitionsSpec {
     /// The operator's settings about consumer groups.
     pub(super) groups: Config,
     pub(super) transactions: Transactions,
+    pub(super) readers: TopicReaders,
     pub(super) tier: Option<highwater_tier::Tier>,
     /// The free space that records have to leave.
     pub(super) floor_bytes: u64,

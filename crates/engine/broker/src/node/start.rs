@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_storage::{DataDir, Identity, LogKey};
 use highwater_types::NodeUuid;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::disk::open_data;
 use super::error::StartError;
@@ -22,6 +22,7 @@ use super::supervise::Failures;
 use super::{Node, NodeOptions, address_book, clock_watch, disk_watch};
 use crate::cluster_description::ClusterDescription;
 use crate::disk_gate::DiskGate;
+use crate::partition::{ConsumerQuery, TopicReaders};
 use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::router::{OpenPartitions, Router};
@@ -105,13 +106,13 @@ impl Node {
             network: network.clone(),
         };
         let metadata = Metadata::open(spec).await?;
-        let node = Self::assemble(base, &options, identity, freshness, gate, network, metadata);
+        let (node, queries) = Self::assemble(base, &options, identity, freshness, gate, network, metadata);
         node.start_election_tasks(&options.clock);
         if let Err(error) = node.open_logs(logs).await {
             node.stop().await;
             return Err(error);
         }
-        node.start_tasks(&options.clock, options.maintenance_pause);
+        node.start_tasks(&options.clock, options.maintenance_pause, queries);
         node.watch_bucket(&options);
         node.start_scrub(&options);
         node.start_clock_watch(&options.clock);
@@ -119,7 +120,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Puts the parts together. Runs nothing yet.
+    /// Puts the parts together. Runs nothing yet, so the queries of its partitions wait.
     fn assemble(
         base: &Base,
         options: &NodeOptions,
@@ -128,7 +129,7 @@ impl Node {
         gate: DiskGate,
         network: PeerNetwork,
         metadata: Metadata,
-    ) -> Self {
+    ) -> (Self, mpsc::Receiver<ConsumerQuery>) {
         let (clock, peers, tls) = (options.clock.clone(), base.peers.clone(), options.network.tls.clone());
         let (replica, image, controller) =
             (metadata.replica.clone(), metadata.image.clone(), metadata.controller.clone());
@@ -157,6 +158,7 @@ impl Node {
             controller,
             cluster_description: cluster_description.clone(),
         });
+        let (readers, queries) = TopicReaders::new(image.clone());
         let partitions = Partitions::new(PartitionsSpec {
             node: identity.node,
             data: Arc::clone(&base.data),
@@ -170,8 +172,9 @@ impl Node {
             floor_bytes: router.disk_gate().floor_bytes(),
             tier: options.tier.clone(),
             transactions: transactions.clone(),
+            readers,
         });
-        Self {
+        let node = Self {
             identity,
             tls,
             data: Arc::clone(&base.data),
@@ -194,7 +197,8 @@ impl Node {
             tasks: Shutdown::new(),
             is_ready: watch::Sender::new(false),
             grace: options.shutdown_grace,
-        }
+        };
+        (node, queries)
     }
 
     /// Opens the logs of the node. A cluster of one is formed or entered first; a task waits for the nodes of a larger

@@ -19,16 +19,19 @@
 pub(super) mod carry;
 mod pass;
 mod segments;
+mod superseded;
 mod unfinished;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
+use highwater_groups::deletion::Cause;
 use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, Rewritable};
 use highwater_types::{FeatureLevel, LogIndex, Offset, Timestamp};
 
 use self::pass::{AbortMarkers, Limits, Pass};
+use self::superseded::Reach;
 use super::PartitionHandle;
 use crate::decisions::SharedImage;
 use crate::planted::{Bug, is_planted};
@@ -108,8 +111,13 @@ impl PartitionHandle {
     /// Returns whether tombstones, or the memory of aborted transactions, could go if all replicas were as far as this.
     pub(crate) fn waits_for_replicas(&self) -> bool {
         let progress = self.compaction.lock().clone();
-        progress.has_tombstone_below(progress.expired_below)
+        progress.has_tombstone_below(self.old_tombstones_below(&progress))
             || self.reader.transactions.lock().has_aborted_below(progress.compacted_below)
+    }
+
+    /// Returns the offset below which tombstones have stayed for long enough, and no queue group needs them.
+    fn old_tombstones_below(&self, progress: &Progress) -> Offset {
+        progress.expired_below.min(self.queues.with_image(|queues| queues.held_from(Cause::OldTombstone)))
     }
 
     /// Forgets the progress before a repair, which may bring records back from a replica that is not compacted as far.
@@ -141,7 +149,8 @@ impl PartitionHandle {
         let (last_stable, applied) = (self.reader.last_stable(), self.status().applied_index);
         // Readers that compare the offset of a record with the end of the log need the last record.
         let last_record = Offset::new(last_stable.get().saturating_sub(1)).unwrap_or_default();
-        let expired_below = if progress.keeper.strong_count() > 0 { Offset::ZERO } else { progress.expired_below };
+        let expired_below =
+            if progress.keeper.strong_count() > 0 { Offset::ZERO } else { self.old_tombstones_below(&progress) };
         let tombstones_below = expired_below.min(everywhere_below).min(last_record);
         let is_ready = |segment: &Rewritable| {
             let is_old = now.ms_since(segment.sealed.time().min(segment.sealed.arrived_by)) >= policy.lag_ms_min;
@@ -151,7 +160,8 @@ impl PartitionHandle {
         let segments: Vec<_> = self.reader.log.rewritable(now).into_iter().take_while(is_ready).collect();
         let joins = self.replica().feature_level() >= FeatureLevel::SEVEN;
         let forgotten_below = self.reader.transactions.lock().forgotten_below();
-        let is_due = progress.is_dirty(&segments, &policy, joins, now)
+        let reach = self.reach_of_pass(&segments, progress.compacted_below);
+        let is_due = (reach.end > progress.compacted_below && progress.is_dirty(&segments, &policy, joins, now))
             || progress.has_tombstone_below(tombstones_below)
             || progress.has_spent_markers(&segments, &policy, forgotten_below);
         if !is_due || (joins && !self.save_state_of(&segments).await) {
@@ -159,7 +169,8 @@ impl PartitionHandle {
         }
         let limits = Limits { tombstones_below, joins_below: joins.then_some(last_record) };
         let pass = Pass::new(self.reader.clone(), progress.compacted_below, limits);
-        let done = blocking(move || pass.run(&segments, policy.merged_bytes_max, now)).await;
+        let Some(pass) = self.prepare(pass, &segments, reach).await? else { return Ok(false) };
+        let done = blocking(move || pass.rewrite(&segments, policy.merged_bytes_max, now)).await;
         let Some(done) = done.map_err(|_| LogError::Closed)?? else { return Ok(false) };
         let mut progress = self.compaction.lock();
         if progress.resets != resets {
@@ -168,6 +179,18 @@ impl PartitionHandle {
         (progress.compacted_below, progress.first_tombstone) = (done.compacted_below, done.first_tombstone);
         (progress.abort_markers, progress.joined_through) = (done.abort_markers, done.last_index.filter(|_| joins));
         Ok(true)
+    }
+
+    /// Has a pass find the superseded records, and returns it if they may be removed.
+    async fn prepare(&self, pass: Pass, segments: &[Rewritable], reach: Reach) -> Result<Option<Pass>, LogError> {
+        let start = pass.compacted_below;
+        let end = segments.last().map_or(Offset::ZERO, |last| last.sealed.next_offset).min(reach.end);
+        let pass = blocking(move || pass.read_keys(end)).await.map_err(|_| LogError::Closed)??;
+        match reach.counts_in {
+            // An entry with counts makes a segment dirty, which must not lead to another one.
+            Some(term) if pass.compacted_below > start => self.count_superseded(pass, term).await,
+            _ => Ok(Some(pass)),
+        }
     }
 
     /// Makes sure that the checkpoint includes these segments, and returns whether it does.

@@ -13,6 +13,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_groups::queue::TrimCause;
 use highwater_groups::queue::erased::Erased;
 use highwater_storage::EntryKind;
 use highwater_types::{Holes, Offset, OffsetRange, Watermark};
@@ -41,6 +42,11 @@ struct Deleted {
 impl DeletedBelow {
     pub(crate) fn get(&self) -> Offset {
         self.0.below.get()
+    }
+
+    /// Returns why the log begins at an offset.
+    pub(crate) fn cause_of(&self, log_start: Offset) -> TrimCause {
+        if self.get() >= log_start { TrimCause::Request } else { TrimCause::Retention }
     }
 
     pub(super) fn advance(&self, offset: Offset) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_groups::deletion::Cause;
 use highwater_groups::queue::amendment::{Amended, Amendment};
 use highwater_groups::queue::erased::{Erased, Erasure};
 use highwater_groups::queue::notes::{Note, Notes};
@@ -54,8 +55,18 @@ impl PartitionHandle {
         below: Option<Offset>,
         queues: &QueueRetention,
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        let Some(below) = below.filter(|_| self.leadership().serves_writes) else { return Ok(()) };
-        let (below, finished) = (below.min(self.last_stable()), self.finished_from(below, queues));
+        if !self.leadership().serves_writes {
+            return Ok(());
+        }
+        let mut finished = self.finished(queues, Offset::MAX);
+        let mut freed_below = Offset::ZERO;
+        if !finished.is_empty() {
+            let unread_from = self.held_for_consumers(Cause::Freeing).await;
+            finished = self.finished(queues, unread_from);
+            freed_below = self.needed_by_queues().unwrap_or_default().min(unread_from);
+        }
+        let below = below.unwrap_or_default().max(freed_below).min(self.last_stable());
+        finished.remove(OffsetRange::new(Offset::ZERO, below));
         let Some(end) = finished.last().map(|range| range.end).or((below > self.reader.log_start()).then_some(below))
         else {
             return Ok(());
@@ -70,10 +81,10 @@ impl PartitionHandle {
         }
     }
 
-    /// Returns the records from an offset on that no queue needs any more, and that are not erased yet.
-    fn finished_from(&self, start: Offset, queues: &QueueRetention) -> RangeSet {
+    /// Returns the records before an offset that no queue needs any more, and that are not erased yet.
+    fn finished(&self, queues: &QueueRetention, end: Offset) -> RangeSet {
         let Some(image) = self.queues.image_that_frees(queues) else { return RangeSet::default() };
-        let all = OffsetRange::new(start.max(self.reader.log_start()), self.last_stable());
+        let all = OffsetRange::new(self.reader.log_start(), self.last_stable().min(end));
         let mut finished = image.finished_by_all(image.erased().ranges().missing(all).collect());
         self.unerased_holes().empty_ranges().for_each(|empty| finished.remove(empty));
         finished

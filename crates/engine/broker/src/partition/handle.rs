@@ -25,6 +25,7 @@ use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
 use super::state::SharedProducers;
 use super::ticket::{self, Acks, AppendTicket};
+use super::topic_readers::TopicReaders;
 use super::view::View;
 use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
@@ -56,6 +57,9 @@ pub struct PartitionParts {
     pub(super) open_since: OpenSince,
     /// True while queue groups keep records that are older than the retention.
     pub(super) is_held_back: AtomicBool,
+    pub(super) readers: TopicReaders,
+    /// True if a consumer group had a committed offset when records were last about to be freed.
+    pub(super) has_consumers: AtomicBool,
 }
 
 impl Deref for PartitionHandle {

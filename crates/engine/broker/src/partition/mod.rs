@@ -42,6 +42,7 @@ mod tally;
 #[cfg(test)]
 mod tests;
 mod ticket;
+mod topic_readers;
 mod transactions;
 mod view;
 mod warm;
@@ -79,6 +80,8 @@ pub(crate) use self::space::{Space, Writes};
 pub use self::start::Start;
 use self::state::{PartitionState, SharedProducers};
 pub use self::ticket::{Acks, AppendAck, AppendTicket};
+pub use self::topic_readers::TopicReaders;
+pub(crate) use self::topic_readers::{ConsumerQuery, SlowestConsumer};
 pub use self::transactions::Aborted;
 pub use self::view::View;
 use self::writer::Writer;
@@ -113,6 +116,7 @@ pub struct PartitionSpec {
     pub producers: ProducerLimits,
     /// The limit on reads that wait for the disk, shared by all partitions of the node.
     pub cold_reads: ColdReads,
+    pub readers: TopicReaders,
 }
 
 /// A running partition. Its owner stops it; everything else uses a [`Partition::handle`].
@@ -180,7 +184,6 @@ impl Partition {
         let queue_task =
             QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions, activity.clone());
         let queues = QueueHandle::new(asked, queues, replica.clone(), activity);
-        let future_limit = FutureTimestampLimit::default();
         let handle = PartitionHandle(Arc::new(PartitionParts {
             queue,
             reader,
@@ -189,12 +192,14 @@ impl Partition {
             producers,
             own_entries,
             disk_gate,
-            future_limit,
+            future_limit: FutureTimestampLimit::default(),
             gaps,
             compaction: SharedProgress::default(),
             carry: compaction::carry::SharedCarry::default(),
             recount: SharedRecount::default(),
             is_held_back: AtomicBool::new(false),
+            readers: spec.readers,
+            has_consumers: AtomicBool::new(false),
             open_since,
         }));
         let task_ended = CancellationToken::new();

@@ -1,20 +1,22 @@
-//! Retention: removes whole segments of committed records, once the queues no longer need them.
+//! Retention: removes whole segments of committed records, as far as the [rule for deleting](highwater_groups::deletion) allows.
 //!
 //! Invariant: while the disk has space, no replica cuts its log past an unfinished message unless the queues' image has a
-//! copy of its record, or the leader has recorded its loss. The leader does that for `retention.bytes`, and for
-//! `retention.ms` only in share groups or when its disk is full.
+//! copy of its record, or the leader has recorded its loss. A full disk does not wait for that record, but it takes no
+//! message that the rule protects.
 //!
 //! A stream loses only records that its leader has erased. So its length and its last id are exact on every replica.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
-use highwater_groups::queue::GroupId;
+use highwater_groups::deletion::{Cause, waits_for};
+use highwater_groups::queue::{GroupId, QueueConfig};
 use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::{Boundary, ReserveError, RetentionPolicy};
 use highwater_types::{FeatureLevel, Offset};
 
 use super::{Partition, PartitionHandle};
+use crate::planted::{Bug, is_planted};
 use crate::raft::ReplicaError;
 
 /// With less free space than this, retention does not wait for copies of dead messages: it has to free space.
@@ -40,6 +42,9 @@ impl Partition {
         }
         let failed = |reason| ReplicaError::Log { group: self.replica.group().to_owned(), reason };
         self.handle.seal_finished(settings).await.map_err(failed)?;
+        if settings.retention_queues() == QueueRetention::None {
+            self.handle.give_up_history().await;
+        }
         self.retain(policy, &settings.retention_queues(), settings.stream_name().is_some()).await?;
         self.handle.carry_unfinished(settings).await.map_err(failed)
     }
@@ -98,6 +103,21 @@ pub(super) fn total_retention(settings: &TopicSettings) -> RetentionPolicy {
     RetentionPolicy { age_ms_max: settings.retention_ms(), bytes_max: settings.retention_bytes() }
 }
 
+/// Splits a policy into its limit of age and its limit of size, each with the cause under which it deletes.
+const fn limits_of(policy: RetentionPolicy, is_of_queue: bool) -> [(Cause, RetentionPolicy); 2] {
+    // On the topic of a declared queue, `retention.ms` only says how long finished messages are kept.
+    let by_age = if is_of_queue { Cause::Freeing } else { Cause::Age };
+    [
+        (by_age, RetentionPolicy { bytes_max: None, ..policy }),
+        (Cause::Size, RetentionPolicy { age_ms_max: None, ..policy }),
+    ]
+}
+
+/// Returns the furthest of the ends whose cause does not wait for a queue group.
+fn lost_below(ends: &[(Cause, Option<Offset>)], config: &QueueConfig) -> Option<Offset> {
+    ends.iter().filter(|(cause, _)| !waits_for(*cause, config.reader())).filter_map(|(_, end)| *end).max()
+}
+
 impl PartitionHandle {
     /// Prepares the queues, and returns up to where records may be removed. `end_by` returns the last end of a segment or an
     /// object, up to an offset, before which a policy keeps nothing.
@@ -109,63 +129,124 @@ impl PartitionHandle {
         end_by: impl Fn(&RetentionPolicy, Offset) -> Option<End>,
         offset_of: fn(&End) -> Offset,
     ) -> Option<End> {
-        let (log, committed) = (&self.reader.log, *self.reader.committed.borrow());
-        let end_by = |policy: &RetentionPolicy, below: Offset| end_by(policy, below.min(committed));
-        let all_below = |below: Offset| end_by(&KEEP_NOTHING, below);
-        // Uploaded records leave a full disk without being deleted.
-        let passes = |uploaded| end_by(&policy, committed).is_some_and(|end| offset_of(&end) > uploaded);
-        let frees_disk = self.reader.catalog().end().is_none_or(passes);
-        // A queue group that nobody works on must not stop the node's other topics.
-        let is_full = frees_disk && self.check_disk().is_err();
+        let committed = *self.reader.committed.borrow();
+        let last_end = |policy: &RetentionPolicy, below: Offset| end_by(policy, below.min(committed));
+        let offset_by = |policy: &RetentionPolicy, below: Offset| last_end(policy, below).as_ref().map(offset_of);
+        let limits = limits_of(policy, self.owning_group().is_some());
         // The source of a standby does this for its queues.
         let follows = self.source_end().is_some();
         if self.leadership().serves_writes && !follows {
-            let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
-            // Copies of dead letters take twice their size, in the log and in the checkpoint, which a full disk cannot spare.
-            // The finished messages around them are freed without that.
-            let replica = &self.reader.replica;
-            let may_copy = replica.check_room().is_ok() || replica.feature_level() < FeatureLevel::FIFTEEN;
-            let open_end = self.queues.open_below(queues).filter(|_| may_copy).and_then(all_below);
-            let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
-            self.prepare_queues(ends.map(|end| end.as_ref().map(offset_of)), is_stream).await;
+            let ends = limits.map(|(cause, limit)| (cause, offset_by(&limit, committed)));
+            let open_end = self.open_below(queues).and_then(|below| offset_by(&KEEP_NOTHING, below));
+            self.prepare_queues(ends, open_end, is_stream).await;
         }
-        // Only a lack of space justifies deleting dead letters that have no copy yet.
-        let has_space = || matches!(log.reserve(SPACE_TO_WAIT_BYTES), Ok(()) | Err(ReserveError::NotOpened(_)));
-        let waits = |below| self.queues.dead_in_log(below) > 0 && (!frees_disk || has_space());
-        let needed_from = self.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
-        let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(offset_of(end)));
-        // Uses this replica's own state, which holds only what is committed.
-        let done = self.queues.done_below(queues).map(|done| done.min(needed_from.unwrap_or(done)));
+        // Uploaded records leave a full disk without being deleted.
+        let frees_disk = self.reader.catalog().end().is_none_or(|end| offset_by(&policy, committed) > Some(end));
+        let mut end = None;
+        for (cause, limit) in limits {
+            let may_go = |below| offset_by(&limit, below).filter(|end| !self.waits_for_copies(*end, frees_disk));
+            end = end.max(self.end_for(cause, frees_disk, may_go).await);
+        }
+        let frees_finished = self.queues.done_below(queues).is_some();
         if is_stream {
-            let below = by_policy.as_ref().map(offset_of).max(done);
-            if !follows && let Err(error) = Box::pin(self.erase_for_retention(below, queues)).await {
+            if !follows && let Err(error) = Box::pin(self.erase_for_retention(end, queues)).await {
                 self.log_retry(&error, "could not yet erase the entries that retention removes; retrying");
             }
-            return all_below(self.reader.deleted_below.get());
+            return last_end(&KEEP_NOTHING, self.reader.deleted_below.get());
         }
-        let by_deletion = all_below(self.reader.deleted_below.get());
-        by_policy.into_iter().chain(done.and_then(all_below)).chain(by_deletion).max_by_key(offset_of)
+        if frees_finished {
+            end = end.max(self.end_for(Cause::Freeing, frees_disk, |below| offset_by(&KEEP_NOTHING, below)).await);
+        }
+        last_end(&KEEP_NOTHING, end.unwrap_or_default().max(self.reader.deleted_below.get()))
     }
 
-    /// Makes the queues copy their unfinished messages before the log is cut, and drop those that the binding part of the
-    /// policy removes all the same. The next maintenance round retries whatever failed.
-    async fn prepare_queues(&self, [policy_end, binding_end, queues_end]: [Option<Offset>; 3], is_stream: bool) {
-        let (queues, reader) = (&self.queues, &self.reader);
-        if let Some(end) = policy_end.max(queues_end)
-            && let Err(error) = queues.retain_dead(reader, end).await
-        {
-            return self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
+    /// Returns how far a cause may delete. `may_go` returns the end of what it would delete below an offset.
+    async fn end_for(
+        &self,
+        cause: Cause,
+        frees_disk: bool,
+        may_go: impl Fn(Offset) -> Option<Offset>,
+    ) -> Option<Offset> {
+        // The group of a declared queue is created with its first use, and has finished nothing until then.
+        let is_missing = |group| GroupId::new(group).is_ok_and(|group| self.queues.start(&group).is_none());
+        if cause == Cause::Freeing && self.owning_group().is_some_and(is_missing) {
+            return None;
         }
+        let is_full = frees_disk && self.check_disk().is_err();
+        if is_full && is_planted(Bug::FullDiskTakesUnfinished) {
+            return may_go(Offset::MAX);
+        }
+        // While there is space, the groups that lose messages are waited for too, until the leader has recorded their loss.
+        let for_queues = if is_full { cause } else { Cause::Freeing };
+        // Uses this replica's own state, which holds only what is committed.
+        let held_for_queues = || self.queues.with_image(|image| image.held_from(for_queues));
+        let end = may_go(held_for_queues())?;
+        let end = end.min(self.held_for_consumers(cause).await);
+        // A queue group may have been created, or replayed, while the coordinators were asked.
+        may_go(end.min(held_for_queues()))
+    }
+
+    /// Returns whether dead letters below an offset have no copy yet. Only a lack of space lets a limit delete those.
+    fn waits_for_copies(&self, below: Offset, frees_disk: bool) -> bool {
+        let has_space =
+            || matches!(self.reader.log.reserve(SPACE_TO_WAIT_BYTES), Ok(()) | Err(ReserveError::NotOpened(_)));
+        self.queues.dead_in_log(below) > 0 && (!frees_disk || has_space())
+    }
+
+    /// Returns the offset below which the log could be freed if the dead letters were copied out of it.
+    fn open_below(&self, queues: &QueueRetention) -> Option<Offset> {
+        // Copies of dead letters take twice their size, in the log and in the checkpoint, which a full disk cannot spare.
+        // The finished messages around them are freed without that.
+        let replica = &self.reader.replica;
+        if replica.check_room().is_err() && replica.feature_level() >= FeatureLevel::FIFTEEN {
+            return None;
+        }
+        self.queues.open_below(queues)
+    }
+
+    /// Deletes the finished messages of a declared queue whose partition refuses records for lack of space. The leader does
+    /// it for all replicas, so that a replay finds the same history after an election.
+    async fn give_up_history(&self) {
+        let decides = self.leadership().serves_writes && self.source_end().is_none();
+        if !decides || self.owning_group().is_none() || self.reader.replica.check_room().is_ok() {
+            return;
+        }
+        let may_go = |below: Offset| {
+            let below = below.min(self.last_stable());
+            let end = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.now(), below)?.next_offset;
+            (end > self.reader.log_start()).then_some(end)
+        };
+        let Some(end) = self.end_for(Cause::Freeing, true, may_go).await else { return };
+        match self.delete_below(end).await {
+            Ok(below) => tracing::warn!(partition = self.reader.replica.group(), %below, "the disk is full, so the \
+                finished messages in the history of this queue were deleted"),
+            Err(error) => self.log_retry(&error, "could not yet delete the history of a queue; retrying"),
+        }
+    }
+
+    /// Makes the queues copy their unfinished messages before the log is cut, and drop those that a limit removes all the
+    /// same. The next maintenance round retries whatever failed.
+    async fn prepare_queues(&self, ends: [(Cause, Option<Offset>); 2], open_end: Option<Offset>, is_stream: bool) {
+        let policy_end = ends.iter().filter_map(|(_, end)| *end).max();
+        if let Some(end) = policy_end.max(open_end)
+            && let Err(error) = self.queues.retain_dead(&self.reader, end).await
+        {
+            self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
         // The clients of a stream could neither list nor delete such copies, so its messages wait in the log.
-        if let Some(end) = policy_end.filter(|_| !is_stream)
-            && let Err(error) = queues.retain_open(reader, end).await
+        } else if !is_stream
+            && let Some(end) = policy_end
+            && let Err(error) = self.queues.retain_open(&self.reader, end).await
         {
-            return self.log_retry(&error, "could not yet save the waiting messages that retention removes; retrying");
-        }
-        if let Err(error) = queues.trim(|config| if config.is_share_group() { policy_end } else { binding_end }).await {
-            return self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");
+            self.log_retry(&error, "could not yet save the waiting messages that retention removes; retrying");
+        } else if let Err(error) = self.queues.trim(|config| lost_below(&ends, config)).await {
+            self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");
         }
         self.warn_about_backlogs(policy_end.unwrap_or(Offset::ZERO));
+    }
+
+    /// Returns whether queue groups keep records that are older than the retention. Only the leader knows.
+    pub(crate) fn is_held_back(&self) -> bool {
+        self.is_held_back.load(Ordering::Relaxed)
     }
 
     /// Warns when queue groups begin to keep segments before the end that the retention policy sets.

@@ -66,6 +66,7 @@ impl Running {
             clock: rig.clock.clone(),
             producers: ProducerLimits::default(),
             cold_reads,
+            readers: Default::default(),
         };
         let partition = Partition::open(spec).await.unwrap();
         let handle = partition.handle();

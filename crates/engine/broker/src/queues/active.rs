@@ -191,7 +191,9 @@ impl ActiveGroup {
                 self.leases.offer_index(&index, bytes);
                 self.indexes_after = (index.end() >= self.indexing_to).then(|| now + INDEX_PAUSE);
             }
-            (Scanned::Trimmed(start), _) => self.decide(queue, Command::Trim { start }, None, context, batch),
+            (Scanned::Trimmed(start, cause), _) => {
+                self.decide(queue, Command::Trim { start, cause }, None, context, batch)
+            }
             // An immediate retry might repeat without end.
             (Scanned::Nothing, _) => self.scans_after = Some(now + SCAN_PAUSE),
         }

@@ -218,9 +218,10 @@ impl Decider for QueueGroups {
             // dead ones that it retains.
             Request::Trimmed => {
                 let start = self.reader.log_start();
+                let cause = self.reader.deleted_below.cause_of(start);
                 let behind: Vec<GroupId> = self.image.lock().behind(start).cloned().collect();
                 for group in behind {
-                    self.decide_for(state, batch, group, GroupRequest::Command(Command::Trim { start }, None));
+                    self.decide_for(state, batch, group, GroupRequest::Command(Command::Trim { start, cause }, None));
                 }
             }
             Request::PrepareHandover(HandoverRequest { recorded, over }) => {
@@ -427,8 +428,8 @@ impl QueueGroups {
         let messages = trimmed.saturating_sub(std::mem::replace(&mut group.trimmed_reported, trimmed));
         if messages > 0 {
             tracing::warn!(partition = self.reader.replica.group(), group = %name, messages, "messages were deleted \
-                before the queue group had finished them, by retention, by a request to delete records, or to \
-                free a full disk; add workers, or raise the limit");
+                before the queue group had finished them, by retention, by compaction, or by a request to delete \
+                records; add workers, or raise the limit");
         }
     }
 

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
 use highwater_notation::text::{ms, parse_duration, parse_time};
 use highwater_types::batch::Record;
-use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
+use highwater_types::queue::headers::{
+    DELAY, DELIVER_AT, GROUP_TTL, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL,
+};
 use highwater_types::{Offset, Timestamp, TopicName};
 
 /// Extracts what a queue needs to know about a record.
@@ -53,15 +55,22 @@ impl ScannedGroup {
         let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
         let due = message.deliver_at.unwrap_or(record.timestamp);
         let ttl_ms = self.ttl_ms.filter(|_| record.offset >= self.ttl_from);
-        message.expires_at = message.expires_at.or_else(|| ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
+        let own_ttl_ms = texts(record, GROUP_TTL).find_map(|text| span_ms(after_name(text, self.group.as_str())?));
+        let of_record = own_ttl_ms.map(|ttl_ms| record.timestamp.plus_ms(ttl_ms)).or(message.expires_at);
+        message.expires_at = of_record.or_else(|| ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
         Some(message)
     }
 }
 
 /// Returns false for a job that is for another queue group of its topic.
 pub fn is_for(record: &Record, topic: &str, group: &GroupId) -> bool {
-    let named = texts(record, QUEUE).filter_map(|text| text.strip_prefix(topic)?.strip_prefix('/')).next_back();
+    let named = texts(record, QUEUE).filter_map(|text| after_name(text, topic)).next_back();
     named.is_none_or(|named| named == group.as_str())
+}
+
+/// Returns the rest of a text that begins with a name and a slash.
+fn after_name<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    text.strip_prefix(name)?.strip_prefix('/')
 }
 
 /// Returns the values of the headers with a name, as far as they are text.

@@ -5,7 +5,7 @@
 //! Never: copies a backlog. A few messages are copied so that the log around them can go; many keep their segments.
 
 use bytes::Bytes;
-use highwater_groups::queue::{Command, GroupId, Queue, QueueConfig, Scan, limits};
+use highwater_groups::queue::{Command, GroupId, Queue, QueueConfig, Scan, TrimCause, limits};
 use highwater_types::batch::{self, BatchBuilder, BatchError, Compression, Record, stamp};
 use highwater_types::{FeatureLevel, LeaderEpoch, Offset, OffsetRange};
 
@@ -148,7 +148,7 @@ impl QueueHandle {
     pub(crate) async fn trim(&self, below: impl Fn(&QueueConfig) -> Option<Offset>) -> Result<(), QueueError> {
         for (group, queue) in self.image().queues() {
             if let Some(start) = below(queue.config()).filter(|start| queue.first_in_log() < *start) {
-                self.ask(group, Command::Trim { start }).await?;
+                self.ask(group, Command::Trim { start, cause: TrimCause::Retention }).await?;
             }
         }
         Ok(())

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, Unreadable};
+use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, TrimCause, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
 use highwater_types::{Offset, OffsetRange};
 
@@ -35,7 +35,7 @@ pub(crate) enum Scanned {
     /// The index of the part that was read, and the size of that part in bytes.
     Indexed(PriorityIndex, u64),
     /// The start of the log, which is after the start of the range.
-    Trimmed(Offset),
+    Trimmed(Offset, TrimCause),
     /// The read failed, or returned nothing although the range is committed.
     Nothing,
 }
@@ -56,7 +56,7 @@ pub(super) async fn scan(
     let scanned = match scanned {
         Ok(scanned) => scanned,
         Err(RecordsError::Read(ReadError::OffsetOutOfRange { valid, .. })) if valid.start > wanted.start => {
-            Scanned::Trimmed(valid.start)
+            Scanned::Trimmed(valid.start, reader.deleted_below.cause_of(valid.start))
         }
         // Health reports this once for all queue groups.
         Err(RecordsError::Read(error)) if error.is_of_these_records() => Scanned::Nothing,

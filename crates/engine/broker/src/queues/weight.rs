@@ -37,6 +37,7 @@ impl Record for QueueRecord {
             | Change::AckedIn { .. }
             | Change::Paused { .. }
             | Change::Trimmed { .. }
+            | Change::Compacted { .. }
             | Change::Deleted => HEAD,
         }
     }

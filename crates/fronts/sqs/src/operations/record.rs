@@ -12,7 +12,7 @@ use highwater_service::sqs::SqsQueue;
 use highwater_service::sqs::record::{as_text, earlier_receives, header, id_of, text_of};
 use highwater_types::Timestamp;
 use highwater_types::protocol_headers::{self, SQS_SENDER as SENDER, SQS_SOURCE as SOURCE};
-use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
+use highwater_types::queue::headers::{DELAY, DELIVER_AT, GROUP_TTL, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
 use ring::digest::{SHA256, digest};
 
 use super::checks::check_attribute;
@@ -30,7 +30,8 @@ const TRACE_HEADER: &str = "sqs.trace-header";
 const ENCODING: &str = "highwater-encoding";
 
 fn is_reserved(name: &str) -> bool {
-    name.starts_with(OWN) || [DELAY, DELIVER_AT, TTL, PRIORITY, PRIORITY_LEVEL, TENANT, QUEUE].contains(&name)
+    name.starts_with(OWN)
+        || [DELAY, DELIVER_AT, TTL, GROUP_TTL, PRIORITY, PRIORITY_LEVEL, TENANT, QUEUE].contains(&name)
 }
 
 /// Returns what is stored for a checked message. With a scope, any queue deduplicates it, and does so within that scope.

@@ -8,7 +8,7 @@ use highwater_types::{Holes, Offset, OffsetRange};
 use super::erased::{Erased, Erasure};
 use super::notes::{Note, Notes};
 use super::record::{Change, QueueRecord};
-use super::{Command, Queue, QueuesImage, limits};
+use super::{Command, Queue, QueuesImage, TrimCause, limits};
 
 /// A request to change a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +104,8 @@ impl Erasure {
     pub fn commands_for(&self, queue: &Queue) -> impl Iterator<Item = Command> + use<> {
         let ranges: Vec<_> = self.ranges.iter().flat_map(|range| queue.unfinished(*range)).collect();
         let dropped = (!ranges.is_empty()).then_some(Command::DropErased { ranges });
-        dropped.into_iter().chain((queue.first_in_log() < self.below).then_some(Command::Trim { start: self.below }))
+        let trim = Command::Trim { start: self.below, cause: TrimCause::Request };
+        dropped.into_iter().chain((queue.first_in_log() < self.below).then_some(trim))
     }
 }
 

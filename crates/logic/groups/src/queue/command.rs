@@ -8,6 +8,7 @@ use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use super::assignment::{Assignment, Reassigned};
 use super::config::{Backoff, ConfigError, QueueConfig};
 use super::entry::DeathCause;
+use super::entry::TrimCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::image::Mark;
 use super::record::{PausedBy, QueueRecord};
@@ -151,6 +152,7 @@ pub enum Command {
     Trim {
         /// The first offset that remains.
         start: Offset,
+        cause: TrimCause,
     },
     /// Makes the queue group forget all its messages, and begin again with the same settings.
     Restart {

@@ -8,6 +8,7 @@ use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value, malformed};
 use highwater_types::{Offset, codes, message, queue_settings};
 
 use super::limits;
+use crate::deletion::Reader;
 
 /// The wait of a message after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -284,6 +285,11 @@ impl QueueConfig {
     /// at its limit of dead messages, nor keeps segments beyond the topic's retention.
     pub fn is_share_group(&self) -> bool {
         self.share.is_some_and(|share| share.first_partitions.is_some())
+    }
+
+    /// Returns what the queue group is to the rule for deleting.
+    pub fn reader(&self) -> Reader {
+        if self.is_share_group() { Reader::ShareGroup } else { Reader::QueueGroup }
     }
 
     /// Returns whether the records of open and aborted transactions are messages too.

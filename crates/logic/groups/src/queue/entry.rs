@@ -50,6 +50,17 @@ pub enum DropCause {
 
 codes! { DropCause { Expired = 1, Cancelled = 2, Discarded = 3, Absent = 4 } }
 
+/// The reason that the start of the log has passed unfinished messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TrimCause {
+    #[default]
+    Retention,
+    /// A client has deleted the records.
+    Request,
+}
+
+codes! { TrimCause { Retention = 0, Request = 1 } }
+
 /// How a message that is done came to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {

@@ -17,6 +17,7 @@ mod adoption;
 mod copies;
 mod counts;
 mod delays;
+mod deleted;
 mod endings;
 mod entries;
 mod mark;
@@ -33,7 +34,7 @@ use bytes::Bytes;
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
-use super::entry::{Attempt, DropCause, Ending, Entry, EntryState};
+use super::entry::{Attempt, Ending, Entry, EntryState};
 use super::erased::Erased;
 use super::handover::Handover;
 use super::notes::Notes;
@@ -43,6 +44,7 @@ use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
 use crate::consumer::ids::GroupId;
 use crate::transaction::{Transaction, TransactionalId};
+use deleted::Deleted;
 use endings::Endings;
 use entries::Entries;
 
@@ -60,6 +62,7 @@ pub struct Queue {
     acked: u64,
     dropped: u64,
     trimmed: u64,
+    deleted: Deleted,
     endings: Arc<Endings>,
     priorities: Arc<PriorityIndex>,
     handover: Option<Arc<Handover>>,
@@ -212,7 +215,7 @@ impl Queue {
         self.pause.as_ref()
     }
 
-    /// Returns how many messages were acked, how many were dropped, and how many retention deleted before either.
+    /// Returns how many messages were acked, how many were dropped, and how many the log lost before either.
     pub fn counts(&self) -> (u64, u64, u64) {
         (self.acked, self.dropped, self.trimmed)
     }
@@ -221,11 +224,7 @@ impl Queue {
         match change {
             Change::Configured { config, .. } => self.config = *config,
             Change::Acked { ranges } => self.acked = self.acked.saturating_add(self.finish(ranges)),
-            // Markers, aborted and compacted records, and gaps are no messages.
-            Change::Dropped { cause: DropCause::Absent, ranges } => _ = self.finish_as(Ending::Skipped, ranges),
-            Change::Dropped { cause, ranges } => {
-                self.dropped = self.dropped.saturating_add(self.finish_as((*cause).into(), ranges));
-            }
+            Change::Dropped { cause, ranges } => self.drop_messages(*cause, ranges),
             Change::Failed { offset, attempts, retry_at, attempt } => {
                 self.fail(*offset, EntryState::Retry(*retry_at), *attempts, Some(attempt));
             }
@@ -245,10 +244,8 @@ impl Queue {
                     self.retained.insert(*offset, record.clone());
                 }
             }
-            Change::Trimmed { start } => {
-                let gone = self.not_retained(OffsetRange::new(self.start, *start));
-                self.trimmed = self.trimmed.saturating_add(self.finish_as(Ending::Trimmed, &gone));
-            }
+            Change::Trimmed { start, cause } => self.trim(*start, *cause),
+            Change::Compacted { below, messages } => self.count_compacted(*below, *messages),
             Change::HandedOver { handover } => self.handover = handover.clone().map(Arc::new),
             Change::Indexed { index } => self.priorities = Arc::new(index.clone()),
             Change::Delayed { spans } => spans.iter().for_each(|(start, span)| self.note_delay(*start, *span)),
@@ -457,7 +454,7 @@ mod tests {
     use highwater_types::Holes;
 
     use super::*;
-    use crate::queue::DeathCause;
+    use crate::queue::{DeathCause, DropCause};
 
     #[test]
     fn a_gap_is_not_open_before_or_after_the_queue_has_passed_it() {

@@ -197,7 +197,7 @@ impl LeaseTable {
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
-            Command::Trim { start } => operate::trim(&mut step, ticket, start),
+            Command::Trim { start, cause } => operate::trim(&mut step, ticket, start, cause),
             Command::Restart { start } => operate::restart(&mut step, ticket, start),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),
         }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use highwater_types::{Offset, OffsetRange, Timestamp, codes, message, oneof, wire};
 
 use super::config::QueueConfig;
-use super::entry::{Attempt, DeathCause, DropCause, Entry};
+use super::entry::{Attempt, DeathCause, DropCause, Entry, TrimCause};
 use super::erased::Erasure;
 use super::handover::Handover;
 use super::ids::Reason;
@@ -125,7 +125,10 @@ pub enum Change {
     Trimmed {
         /// The first offset that remains.
         start: Offset,
+        cause: TrimCause,
     },
+    /// Records below an offset supersede so many more unfinished messages, which compaction removes. Needs feature level 21.
+    Compacted { below: Offset, messages: u64 },
     /// The next leader takes over these leases, or none when `handover` is `None`. Needs feature level 7.
     HandedOver {
         /// The leases.
@@ -169,7 +172,7 @@ oneof! {
         Rescheduled { offset = 1, deliver_at = 2 } = 7,
         Redriven { ranges = 1 with columns, at = 2 } = 8,
         Paused { pause = 1 } = 9,
-        Trimmed { start = 1 } = 10,
+        Trimmed { start = 1, cause = 2 } = 10,
         Deleted {} = 11,
         Retained { offset = 1, record = 2 } = 12,
         ResultKept { offset = 1, result = 2, at = 3 } = 13,
@@ -185,6 +188,7 @@ oneof! {
         Following { source_end = 1 } = 24,
         Adopted { outline = 1 } = 25,
         EntriesAdopted { entries = 1 } = 26,
+        Compacted { below = 1, messages = 2 } = 27,
     }
 }
 
@@ -302,7 +306,10 @@ impl fmt::Display for QueueRecord {
             Change::Indexed { index } => write!(f, "indexed group={group} end={}", index.end()),
             Change::Copied { target, ranges } => write!(f, "copied group={group} target={target}{}", Words(ranges)),
             Change::Delayed { spans } => write!(f, "delayed group={group} spans={}", spans.len()),
-            Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
+            Change::Trimmed { start, .. } => write!(f, "trimmed group={group} start={start}"),
+            Change::Compacted { below, messages } => {
+                write!(f, "compacted group={group} below={below} messages={messages}")
+            }
             Change::Marked { mark, rewinds } => write!(f, "marked group={group} id={} rewinds={rewinds}", mark.id),
             Change::Erased { erasure } => write!(f, "erased below={}{}", erasure.below, Words(&erasure.ranges)),
             Change::Noted { notes } => write!(f, "noted notes={}", notes.len()),

@@ -227,7 +227,7 @@ impl Script {
                 let record = |at: &&str| (Offset::new(at.parse().unwrap()).unwrap(), Bytes::from_static(b"its record"));
                 Command::Retain { records: words.plain.iter().map(record).collect() }
             }
-            "trim" => Command::Trim { start: words.offset() },
+            "trim" => Command::Trim { start: words.offset(), cause: Default::default() },
             "delete" => Command::Delete,
             _ => panic!("no such command: {verb}"),
         }

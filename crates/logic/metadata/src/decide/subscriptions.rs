@@ -3,14 +3,12 @@
 //! Invariants:
 //! - The subscription of an HTTP endpoint, its topic, its queue and its webhook are created in one entry, and deleted in one
 //!   entry. That topic has no other subscription.
-//! - The subscription of an SQS queue is deleted with that queue, unless it has a dead-letter queue.
+//! - The subscription of an SQS queue outlives that queue, and serves the next one with its name.
 
 use std::sync::Arc;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_routing::topology::{
-    Binding, Change, DEAD_LETTER_QUEUE, FIFO_SUFFIX, Request, SNS_VHOST, SUBSCRIPTION_ID,
-};
+use highwater_routing::topology::{Binding, Change, FIFO_SUFFIX, Request, SNS_VHOST, SUBSCRIPTION_ID};
 use highwater_types::FeatureLevel;
 
 use super::{sqs, topics, unchanged, webhooks};
@@ -83,10 +81,17 @@ pub(super) fn endpoint_deletion(image: &MetadataImage, name: &str) -> Vec<Metada
 /// Returns the records that restore the subscriptions which outlive a deleted topic.
 pub(super) fn kept_without(image: &MetadataImage, topic: &Topic) -> Vec<MetadataRecord> {
     let name = topic.name.as_str();
-    let is_kept = |binding: &&Arc<Binding>| {
-        !image.is_for_endpoint(name) && [DEAD_LETTER_QUEUE, SUBSCRIPTION_ID].iter().all(|it| binding.text(it).is_some())
+    // Older nodes know no subscription without a topic.
+    if image.is_for_endpoint(name) || image.feature_level() < FeatureLevel::SEVENTEEN {
+        return Vec::new();
+    }
+    let bound = |binding: &Arc<Binding>| {
+        let mut binding = Binding::clone(binding);
+        // Until now, its id was that of the topic.
+        if binding.text(SUBSCRIPTION_ID).is_none() {
+            binding.arguments.insert(SUBSCRIPTION_ID, topic.id.to_string().as_str().into());
+        }
+        MetadataRecord::Topology(Change::Bound { vhost: SNS_VHOST.to_owned(), binding })
     };
-    let bound =
-        |binding: &Arc<Binding>| Change::Bound { vhost: SNS_VHOST.to_owned(), binding: Binding::clone(binding) };
-    image.topology().subscriptions_of(name).filter(is_kept).map(bound).map(MetadataRecord::Topology).collect()
+    image.topology().subscriptions_of(name).map(bound).collect()
 }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use highwater_routing::topology::{Binding, DEAD_LETTER_QUEUE};
+use highwater_routing::topology::{Binding, DEAD_LETTER_QUEUE, QUEUE_GROUP, QueueKind};
 use highwater_types::TopicId;
 
 use super::MetadataImage;
-use crate::{MoveProgress, SigningKey, SqsQueue, Webhook};
+use crate::{MoveProgress, SQS_GROUP, SigningKey, SqsQueue, Webhook};
 
 impl MetadataImage {
     pub fn sqs_queue(&self, name: &str) -> Option<&Arc<SqsQueue>> {
@@ -16,6 +16,14 @@ impl MetadataImage {
     /// Returns the SQS queue whose messages are in this topic.
     pub fn sqs_queue_of_topic(&self, topic: TopicId) -> Option<&Arc<SqsQueue>> {
         self.sqs_queue(self.topic_by_id(topic)?.name.as_str())
+    }
+
+    /// Returns the queue group of the named queue or SQS queue for which a topic was created.
+    pub fn owning_group(&self, topic: TopicId) -> Option<&'static str> {
+        if let Some(queue) = self.topology.queue_of_topic(topic) {
+            return (!queue.is_adopted() && queue.options.kind != QueueKind::Stream).then_some(QUEUE_GROUP);
+        }
+        self.sqs_queue_of_topic(topic).is_some_and(|queue| !queue.is_adopted).then_some(SQS_GROUP)
     }
 
     /// Returns the SQS queues, sorted by name.

@@ -195,7 +195,8 @@ impl<'a> Arguments<'a> {
         let kind = self.one_of(QUEUE_TYPE, &kinds, |word| format!("\"unsupported queue type '{word}'\""))?;
         let kind = kind.unwrap_or_default();
         self.check_supported(kind)?;
-        self.check_without_effect()?;
+        self.check_mode()?;
+        self.is_at_least_once()?;
         self.topic_options(kind)?;
         let options = self.options_of(kind)?;
         if options.dead_letter_routing_key.is_some() && options.dead_letter_exchange.is_none() {
@@ -284,12 +285,16 @@ impl<'a> Arguments<'a> {
         Ok(())
     }
 
-    /// Checks the arguments that have nothing to control: a backlog is always on disk, and no dead letter is lost.
-    fn check_without_effect(&self) -> Result<(), Refusal> {
+    /// The mode has nothing to control, because a backlog is always on disk.
+    fn check_mode(&self) -> Result<(), Refusal> {
         let modes = [("default", ()), ("lazy", ())];
-        self.one_of("x-queue-mode", &modes, |word| format!("\"unsupported queue mode '{word}'\""))?;
-        let strategies = [("at-most-once", ()), ("at-least-once", ())];
-        self.one_of("x-dead-letter-strategy", &strategies, |_| "invalid_dlx_strategy".into()).map(drop)
+        self.one_of("x-queue-mode", &modes, |word| format!("\"unsupported queue mode '{word}'\"")).map(drop)
+    }
+
+    /// This is not among the [`QueueOptions`], because earlier releases have stored those without it.
+    pub(super) fn is_at_least_once(&self) -> Result<bool, Refusal> {
+        let strategies = [("at-most-once", false), ("at-least-once", true)];
+        Ok(self.one_of("x-dead-letter-strategy", &strategies, |_| "invalid_dlx_strategy".into())?.unwrap_or(false))
     }
 
     fn one_of<T: Copy>(&self, name: &str, words: &[(&str, T)], why: fn(&str) -> String) -> Result<Option<T>, Refusal> {

@@ -228,6 +228,14 @@ impl Topology {
         Arguments { table: &self.effective_arguments(queue), of: &queue.to_string() }.topic_options(queue.options.kind)
     }
 
+    /// Returns whether the dead letters of a queue have to wait until its dead-letter exchange has a route for them.
+    pub fn dead_letters_at_least_once(&self, queue: &Queue) -> bool {
+        if queue.options.kind != QueueKind::Quorum || queue.options.dead_letter_exchange.is_none() {
+            return false;
+        }
+        Arguments { table: &self.effective_arguments(queue), of: "" }.is_at_least_once().unwrap_or(false)
+    }
+
     fn effective_arguments(&self, queue: &Queue) -> Table {
         let definition = self.applied(&queue.vhost, &queue.name, Some(queue.options.kind)).definition();
         keys::with_arguments(queue.arguments.clone(), &definition, queue.options.kind)

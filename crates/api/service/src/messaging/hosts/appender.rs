@@ -9,13 +9,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
-use highwater_routing::topology::{QueueKind, QueueOptions};
+use highwater_routing::topology::{QUEUE_GROUP, QueueKind, QueueOptions};
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
-use highwater_types::{ErrorCode, Timestamp, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicPartition};
 
 use super::attached::{Attached, Receipt};
 use super::duplicates::{PUBLICATION, id_of};
@@ -37,6 +38,8 @@ pub(super) struct Incoming {
     pub(super) publication: Publication,
     /// Counts from the end of the delay.
     pub(super) ttl_ms: Option<u64>,
+    /// True if its queue has a time to live, which must not apply to the other queue groups of the topic.
+    has_queue_ttl: bool,
     pub(super) priority: Option<u8>,
 }
 
@@ -54,7 +57,7 @@ impl Incoming {
             (None, Some(given)) if options.kind == QueueKind::Quorum => Some(given.min(PRIORITY_LEVEL_MAX)),
             (None, _) => None,
         };
-        Self { link, publication, ttl_ms, priority }
+        Self { link, publication, ttl_ms, has_queue_ttl: options.message_ttl_ms.is_some(), priority }
     }
 
     pub(super) const fn receipt(&self) -> Receipt {
@@ -79,11 +82,19 @@ impl Incoming {
         self.ttl_ms.map(|ttl_ms| ttl_ms.saturating_add(self.publication.delay_ms))
     }
 
-    fn record_headers(&self, now: Timestamp, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
-        self.publication.message.record_headers(out);
+    fn record_headers(&self, now: Timestamp, level: FeatureLevel, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
+        let Publication { message, delay_ms, .. } = &self.publication;
+        message.record_headers(out);
+        let mut for_all_ms = self.lifetime_ms();
+        let mut for_queue_ms = None;
+        if self.has_queue_ttl && level >= FeatureLevel::DELETION_RULE && !is_planted(Bug::QueueTtlShared) {
+            for_queue_ms = self.lifetime_ms();
+            for_all_ms = expiration_ms(message).ok().flatten().map(|ms| ms.saturating_add(*delay_ms));
+        }
         let own = [
             (headers::DELIVER_AT, self.deliver_at(now).map(|at| at.as_ms().to_string())),
-            (headers::TTL, self.lifetime_ms().map(|ms| ms.to_string())),
+            (headers::TTL, for_all_ms.map(|ms| ms.to_string())),
+            (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{QUEUE_GROUP}/{ms}"))),
             (headers::PRIORITY_LEVEL, self.priority.map(|level| level.to_string())),
         ];
         out.extend(own.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))));
@@ -199,8 +210,9 @@ impl Appender {
     fn encode(&self, batch: &[Incoming], bytes: usize) -> Result<Bytes, BatchError> {
         let (mut builder, now) = (BatchBuilder::with_capacity(Compression::None, bytes), self.service.clock.now());
         let (mut found, mut headers) = (Vec::new(), Vec::new());
+        let level = self.replica.handle.replica().feature_level();
         for incoming in batch {
-            incoming.record_headers(now, &mut found);
+            incoming.record_headers(now, level, &mut found);
             headers.clear();
             headers.extend(found.drain(..).map(|(name, value)| (name, Some(value))));
             let message = &incoming.publication.message;

@@ -1,6 +1,7 @@
 //! What can be read from a queue without changing it.
 
 use highwater_broker::queues::message_of;
+use highwater_groups::deletion::Cause;
 use highwater_groups::queue::{Context, LeaseTable, Queue, QueueConfig, Stats};
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use tokio::time::Instant;
@@ -57,17 +58,34 @@ impl LocalQueue {
         self.partition().map_or(0, |partition| partition.queues().dead_count(&self.group))
     }
 
-    /// Returns whether another queue group of the partition has messages left.
-    pub(crate) fn others_have_messages(&self) -> bool {
-        self.partition().is_some_and(|partition| {
-            let image = partition.queues().image();
-            image.queues().any(|(group, queue)| *group != self.group && partition.open_messages(queue) > 0)
-        })
+    /// Returns whether another queue group of the partition, or a consumer group, has messages left.
+    pub(crate) async fn others_have_messages(&self) -> bool {
+        let Some(partition) = self.partition() else { return false };
+        let image = partition.queues().image();
+        let has_messages = |queue: &Queue| queue.dead_count() > 0 || partition.open_messages(queue) > 0;
+        if image.queues().any(|(group, queue)| *group != self.group && has_messages(queue)) {
+            return true;
+        }
+        let unread_from = partition.held_for_consumers(Cause::Freeing).await;
+        let held = OffsetRange::new(partition.watermarks().log_start, partition.last_stable());
+        partition.holes().records_from(held, unread_from) > 0
+    }
+
+    pub(crate) async fn has_delayed_before(&self, end: Offset) -> Result<bool> {
+        self.inspect(move |leases, _, _| leases.has_delayed_before(end)).await
     }
 
     pub(in crate::queues) fn has_copy(&self, target: u64, offset: Offset) -> bool {
-        let image = self.partition().map(|partition| partition.queues().image());
-        image.is_some_and(|image| image.queue(&self.group).is_some_and(|queue| queue.has_copy(target, offset)))
+        self.committed(|queue| queue.has_copy(target, offset)).unwrap_or(false)
+    }
+
+    pub(in crate::queues) fn copy_count(&self, target: u64) -> u64 {
+        self.committed(|queue| queue.copy_count(target)).unwrap_or(0)
+    }
+
+    /// Looks at the stored state; `None` if the queue is not declared, or is in memory.
+    pub(super) fn committed<T>(&self, look: impl FnOnce(&Queue) -> T) -> Option<T> {
+        self.partition()?.queues().with_image(|image| image.queue(&self.group).map(look))
     }
 
     pub(in crate::queues) fn is_done(&self, offset: Offset) -> bool {

@@ -3,11 +3,12 @@
 use futures_util::{FutureExt, TryFutureExt};
 use highwater_groups::queue::command::{MoveError, SettleError};
 use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
-use highwater_groups::queue::{AckToken, Answer, Command, Lease, Outcome, Settled};
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_groups::queue::{AckToken, Answer, Command, Entry, EntryState, Lease, Outcome, Settled};
+use highwater_types::{FeatureLevel, Offset, OffsetRange, Timestamp};
 
-use super::{LocalQueue, Pending, mismatched};
+use super::{LocalQueue, Pending, from, mismatched};
 use crate::Result;
+use crate::queues::mover::DISCARDED;
 
 /// The most attempts to remove a message whose earlier outcome is being committed.
 const REMOVE_ROUNDS_MAX: usize = 20;
@@ -79,7 +80,20 @@ impl LocalQueue {
 
     /// Does not wait for the record. Without it, the target itself recognizes a repeated copy.
     pub(in crate::queues) async fn note_copies(&self, target: u64, deaths: Vec<(Offset, Timestamp)>) -> Result<()> {
-        self.send(Command::NoteCopies { target, deaths }).await.map(drop)
+        if self.partition().is_some_and(|partition| partition.replica().feature_level() >= FeatureLevel::FOURTEEN) {
+            let _not_awaited = self.send(Command::NoteCopies { target, deaths }).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes that all dead letters are discarded. The record precedes those of later commands.
+    pub(super) async fn discard_dead(&self) -> Result<()> {
+        let death = |(offset, entry): (Offset, &Entry)| match entry.state {
+            EntryState::Dead { at, .. } => Some((offset, at)),
+            EntryState::Retry(_) | EntryState::Scheduled(_) => None,
+        };
+        let deaths = self.committed(|queue| queue.dead(from(Offset::ZERO)).filter_map(death).collect());
+        self.note_copies(DISCARDED, deaths.unwrap_or_default()).await
     }
 
     /// Brings the end of the time to live forward for leased messages.

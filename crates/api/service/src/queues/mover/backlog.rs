@@ -43,6 +43,12 @@ pub(super) enum Source {
     },
 }
 
+/// A letter that a target has stored, or has dropped because it is deleted or takes nothing any more.
+pub(super) struct Ended {
+    pub(super) letter: Letter,
+    pub(super) is_stored: bool,
+}
+
 pub(super) struct Backlog {
     address: Address,
     rule: Rule,
@@ -125,18 +131,18 @@ impl Backlog {
         self.attempt.is_none() && self.pause.is_none()
     }
 
-    /// Moves the letters that the target has taken to `stored`. Is ready when another attempt can begin.
-    pub(super) fn poll_idle(&mut self, context: &mut Context<'_>, stored: &mut Vec<Letter>) -> Poll<()> {
+    /// Moves the letters that the target has stored or dropped to `ended`. Is ready when another attempt can begin.
+    pub(super) fn poll_idle(&mut self, context: &mut Context<'_>, ended: &mut Vec<Ended>) -> Poll<()> {
         if let Some(attempt) = &mut self.attempt {
             let (links, outcomes) = ready!(attempt.poll_unpin(context));
             (self.links, self.attempt) = (Some(links), None);
-            self.note(outcomes, stored);
+            self.note(outcomes, ended);
         }
         self.pause.take_if(|pause| pause.poll_unpin(context).is_ready());
         if self.is_idle() { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    fn note(&mut self, outcomes: Vec<Stored>, stored: &mut Vec<Letter>) {
+    fn note(&mut self, outcomes: Vec<Stored>, ended: &mut Vec<Ended>) {
         let (mut left, aside_before, sent) = (Vec::new(), self.set_aside.len(), outcomes.len());
         for (mut letter, outcome) in self.letters.drain(..outcomes.len()).zip(outcomes) {
             if let Stored::Failed { reason, .. } = &outcome {
@@ -146,7 +152,8 @@ impl Backlog {
                 }
             }
             match outcome {
-                Stored::Yes {} | Stored::Gone {} => stored.push(letter),
+                Stored::Yes {} => ended.push(Ended { letter, is_stored: true }),
+                Stored::Gone {} => ended.push(Ended { letter, is_stored: false }),
                 Stored::Failed { is_of_message: true, .. } => self.set_aside.push_back(letter),
                 _ => left.push(letter),
             }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_groups::deletion::Reader;
 use highwater_metadata::{MetadataImage, SqsQueue};
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
@@ -32,6 +33,22 @@ impl Rule {
             Self::Exchange(queue) => queue.id.to_bytes(),
             Self::Queue { source, .. } => source.topic.to_bytes(),
         })
+    }
+
+    pub(super) fn source_name(&self) -> &str {
+        match self {
+            Self::Exchange(queue) => &queue.name,
+            Self::Queue { source, .. } => source.name.as_str(),
+        }
+    }
+
+    /// Returns what the targets are to the rule for deleting.
+    pub(super) fn reader(&self, image: &MetadataImage) -> Reader {
+        let is_at_least_once = match self {
+            Self::Exchange(queue) => image.topology().dead_letters_at_least_once(queue),
+            Self::Queue { target, .. } => target.is_some(),
+        };
+        Reader::DeadLetterTarget { is_at_least_once }
     }
 
     pub(super) fn is_durable(&self) -> bool {

@@ -10,7 +10,8 @@ use highwater_types::TopicId;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::{KEPT_MAX, Mover, Rule};
+use super::unrouted::KEPT_MAX;
+use super::{DISCARDED, Mover, Rule};
 use crate::queues::{Declared, LocalQueue};
 use crate::sqs::partition_of;
 use crate::{Result, Service, locked};
@@ -61,10 +62,11 @@ impl Service {
     }
 
     fn start_mover(&self, topic: TopicId, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {
-        let rule = (queue.dead_count() > 0).then(|| self.rule_of(topic))??;
-        if matches!(rule, Rule::Queue { target: None, .. }) && queue.dead_count() <= KEPT_MAX.0 {
+        let dead = queue.dead_count();
+        if dead <= KEPT_MAX.0 && dead as u64 == queue.copy_count(DISCARDED) {
             return None;
         }
+        let rule = self.rule_of(topic)?;
         let start = || {
             let (service, mover) = (self.as_node(), Mover::new(self.as_node(), queue.clone(), rule));
             self.shutdown.spawn_background(async move {

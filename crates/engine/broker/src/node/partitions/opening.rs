@@ -174,6 +174,7 @@ impl Partitions {
             clock: self.spec.clock.clone(),
             producers: ProducerLimits::default(),
             cold_reads: self.cold_reads.clone().with_tier(tier),
+            readers: self.spec.readers.clone(),
             network: self.spec.network.clone(),
         })
         .await

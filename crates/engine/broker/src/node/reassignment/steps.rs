@@ -70,8 +70,9 @@ pub(super) fn find_steps(
     }
     let groups = by_id(&executor.partitions.borrow());
     let (mut steps, mut observed) = (Vec::new(), BTreeMap::new());
-    if let Some(to) =
-        executor.better_metadata_leader(image, &BTreeSet::new()).filter(|_| steps_max > 0 && !busy.contains(&METADATA))
+    if steps_max > 0
+        && !busy.contains(&METADATA)
+        && let Some(to) = executor.better_metadata_leader(image, &BTreeSet::new())
     {
         let (replica, action) = (executor.metadata.clone(), Action::TransferLeadership { to });
         steps.push(Step { partition: METADATA, replica, generation: 0, action });
@@ -98,7 +99,10 @@ pub(super) fn find_steps(
             let is_due = observation.better.is_some_and(|(_, since)| is_urgent || has_waited(since));
             better.filter(|_| is_due).map(|to| Action::TransferLeadership { to })
         });
-        if let Some(action) = action.filter(|_| steps.len() < steps_max && !busy.contains(&partition)) {
+        if let Some(action) = action
+            && steps.len() < steps_max
+            && !busy.contains(&partition)
+        {
             steps.push(Step { partition, replica, generation: assignment.generation, action });
         }
     }

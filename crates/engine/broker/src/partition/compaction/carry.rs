@@ -5,11 +5,12 @@
 //!
 //! Invariants:
 //! - A carried message keeps its offset and its bytes. So its id, order, attempts and lease are unaffected.
-//! - A record goes only after every queue group has committed its end.
+//! - A record goes only after every queue group has committed its end, and every consumer group has read its segment.
 //! - A rewrite frees at least as much as it copies, except where it merges small segments.
 
 use std::collections::BTreeMap;
 
+use highwater_groups::deletion::Cause;
 use highwater_metadata::TopicSettings;
 use highwater_storage::log::{SealedSegment, SegmentNumber};
 use highwater_storage::{LogError, ReadError, Rewritable};
@@ -131,7 +132,17 @@ impl PartitionHandle {
             (carry.busy, carry.is_pending) = ((active.offsets.start, rounds % BUSY_ROUNDS), true);
             active.is_idle || rounds == BUSY_ROUNDS || self.check_disk().is_err()
         };
-        if is_due { self.reader.cold.rewrite(move || log.seal()).await.map_err(|_| LogError::Closed)? } else { Ok(()) }
+        // While a consumer group is in an earlier segment, sealing would only leave many small files.
+        if !is_due || self.unread_from(settings).await < active.offsets.start {
+            return Ok(());
+        }
+        self.reader.cold.rewrite(move || log.seal()).await.map_err(|_| LogError::Closed)?
+    }
+
+    /// Returns the first offset that has to stay for a consumer group.
+    async fn unread_from(&self, settings: &TopicSettings) -> Offset {
+        // A stream loses only erased records, which no reader gets any more.
+        if settings.stream_name().is_some() { Offset::MAX } else { self.held_for_consumers(Cause::Freeing).await }
     }
 
     /// Rewrites the sealed segments in which at least half of the space is no longer needed.
@@ -141,10 +152,16 @@ impl PartitionHandle {
         let is_decided =
             |segment: &Rewritable| Some(segment.last_index) <= applied && segment.sealed.next_offset <= last_stable;
         let segments: Vec<_> = log.rewritable(self.clock.now()).into_iter().take_while(is_decided).collect();
-        let selected = self.carry.lock().select(&segments, &unfinished, self.check_disk().is_err());
+        let mut selected = self.carry.lock().select(&segments, &unfinished, self.check_disk().is_err());
+        if !selected.is_empty() {
+            let unread_from = self.unread_from(settings).await;
+            selected.retain(|segment| segment.sealed.next_offset <= unread_from);
+        }
         if selected.is_empty() || !log.damaged_segments().is_empty() || !self.save_state_of(&selected).await {
             return Ok(());
         }
+        // A queue group may have been created meanwhile.
+        let Some(unfinished) = self.unfinished(settings) else { return Ok(()) };
         let (carry, bytes_max) = (self.carry.clone(), settings.segment_bytes().min(MERGED_BYTES_MAX));
         let done = self.reader.cold.rewrite(move || rewrite(&unfinished, &selected, bytes_max, &carry)).await;
         let records_of =

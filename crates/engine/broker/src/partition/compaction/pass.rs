@@ -15,6 +15,8 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
+use highwater_groups::deletion::Cause;
+use highwater_groups::queue::{GroupId, QueuesImage};
 use highwater_storage::{Entry, EntryKind, Fate, Joined, LogError, ReadError, Rewritable, framed_bytes};
 use highwater_types::batch::{self, BatchHeader, HEADER_BYTES, RecordKey};
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
@@ -62,14 +64,8 @@ impl Pass {
         Self { reader, newest, seed, limits, compacted_below, first_tombstone: None, abort_markers, last_index: None }
     }
 
-    /// Compacts the segments, and merges neighbours up to a size. Returns `None` if retention removed some meanwhile.
-    pub(super) fn run(
-        mut self,
-        segments: &[Rewritable],
-        merged_bytes_max: u64,
-        now: Timestamp,
-    ) -> Result<Option<Self>, LogError> {
-        let end = segments.last().map_or(Offset::ZERO, |last| last.sealed.next_offset);
+    /// Notes the newest offset of each key in the dirty part, up to an offset or until the table is full.
+    pub(super) fn read_keys(mut self, end: Offset) -> Result<Self, LogError> {
         if end.records_since(self.compacted_below) > KEYS_MAX as u64 / 32 {
             // The allocator returns a block of the full size to the system, and would keep those of a growing table.
             self.newest.reserve(KEYS_MAX);
@@ -78,6 +74,36 @@ impl Pass {
             // Segments may have no batches.
             self.compacted_below = self.compacted_below.max(end);
         }
+        Ok(self)
+    }
+
+    /// Returns for each queue group how many of its unfinished messages the noted records supersede.
+    pub(super) fn count_superseded(&mut self, queues: &QueuesImage) -> Result<Vec<(GroupId, u64)>, LogError> {
+        let mut counts: Vec<_> = queues.queues().map(|(group, queue)| (group, queue, 0)).collect();
+        let unfinished =
+            OffsetRange::new(queues.held_from(Cause::Freeing).min(self.compacted_below), self.compacted_below);
+        self.read_until(unfinished, |pass, batch| {
+            if BatchHeader::read(batch).is_ok_and(|header| !header.is_control && !pass.is_aborted(&header)) {
+                let _stays_whole = batch::each_key(batch, |record| {
+                    if pass.is_superseded(&record) {
+                        counts
+                            .iter_mut()
+                            .for_each(|(_, queue, count)| *count += u64::from(!queue.is_done(record.offset)));
+                    }
+                });
+            }
+            false
+        })?;
+        Ok(counts.into_iter().map(|(group, _, count)| (group.clone(), count)).collect())
+    }
+
+    /// Compacts the segments, and merges neighbours up to a size. Returns `None` if retention removed some meanwhile.
+    pub(super) fn rewrite(
+        mut self,
+        segments: &[Rewritable],
+        merged_bytes_max: u64,
+        now: Timestamp,
+    ) -> Result<Option<Self>, LogError> {
         let below = self.compacted_below;
         let count = segments.partition_point(|one| one.base_offset < below || one.sealed.next_offset <= below);
         let (log, reached) = (self.reader.log.clone(), segments.split_at(count).0);
@@ -116,7 +142,11 @@ impl Pass {
     }
 
     /// Reads the batches of a range until `stops` returns true, and returns whether it did.
-    fn read_until(&mut self, range: OffsetRange, stops: fn(&mut Self, &Bytes) -> bool) -> Result<bool, LogError> {
+    fn read_until(
+        &mut self,
+        range: OffsetRange,
+        mut stops: impl FnMut(&mut Self, &Bytes) -> bool,
+    ) -> Result<bool, LogError> {
         let mut from = range.start;
         while from < range.end {
             if self.reader.stop.is_cancelled() {
@@ -177,13 +207,19 @@ impl Pass {
     }
 
     fn keeps(&mut self, record: RecordKey<'_>) -> bool {
-        let Some(key) = record.key else { return true };
-        let is_superseded = self.newest.get(&self.digest(key)).is_some_and(|newest| *newest > record.offset);
-        let stays = !(is_superseded || record.is_tombstone && record.offset < self.limits.tombstones_below);
+        if record.key.is_none() {
+            return true;
+        }
+        let stays =
+            !(self.is_superseded(&record) || record.is_tombstone && record.offset < self.limits.tombstones_below);
         if stays && record.is_tombstone {
             self.first_tombstone.get_or_insert(record.offset);
         }
         stays
+    }
+
+    fn is_superseded(&self, record: &RecordKey<'_>) -> bool {
+        record.key.and_then(|key| self.newest.get(&self.digest(key))).is_some_and(|newest| *newest > record.offset)
     }
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {

@@ -54,6 +54,7 @@ impl Three {
                 clock: rig.clock.clone(),
                 producers: ProducerLimits::default(),
                 cold_reads: ColdReads::new(2),
+                readers: Default::default(),
             };
             let partition = Partition::open(spec).await.unwrap();
             let handle = partition.handle();

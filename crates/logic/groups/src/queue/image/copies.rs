@@ -5,10 +5,16 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::Queue;
+use crate::queue::RangeSet;
 
 impl Queue {
     pub fn has_copy(&self, target: u64, offset: Offset) -> bool {
         self.copies.get(&target).is_some_and(|offsets| offsets.range_of(offset).is_some())
+    }
+
+    /// Returns the number of dead messages that have reached a target.
+    pub fn copy_count(&self, target: u64) -> u64 {
+        self.copies.get(&target).map_or(0, RangeSet::offsets)
     }
 
     pub(super) fn note_copies(&mut self, target: u64, ranges: &[OffsetRange]) {

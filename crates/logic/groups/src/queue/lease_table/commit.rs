@@ -32,7 +32,7 @@ impl LeaseTable {
                     self.remove_range(view, *range);
                 }
             }
-            Change::Trimmed { start } => {
+            Change::Trimmed { start, .. } => {
                 // The image has dropped the messages that left the log, except those whose records it retains.
                 for gone in view.queue.not_retained(OffsetRange::new(Offset::ZERO, *start)) {
                     self.remove_range(view, gone);
@@ -45,6 +45,7 @@ impl LeaseTable {
             | Change::ResultKept { .. }
             | Change::AckedIn { .. }
             | Change::HandedOver { .. }
+            | Change::Compacted { .. }
             | Change::Copied { .. }
             | Change::Erased { .. }
             | Change::Noted { .. }

@@ -83,6 +83,13 @@ pub struct Stats {
 }
 
 impl LeaseTable {
+    /// Returns whether a scanned message before an offset is not due yet.
+    pub fn has_delayed_before(&self, end: Offset) -> bool {
+        let before = OffsetRange::new(Offset::ZERO, end);
+        self.delayed_on_disk().overlaps(before)
+            || self.slots.range(before).any(|slot| matches!(slot.state, State::Delayed { .. }))
+    }
+
     pub fn state_of(&self, queue: &Queue, offset: Offset, context: &Context) -> MessageState {
         if let Some(ending) = queue.ending(offset) {
             return MessageState::Done(ending);

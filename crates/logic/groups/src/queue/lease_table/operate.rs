@@ -11,7 +11,7 @@ use super::step::Step;
 use crate::consumer::ids::Ticket;
 use crate::queue::command::{Answer, MoveError, Moved, TooLarge};
 use crate::queue::config::QueueConfig;
-use crate::queue::entry::{DropCause, Entry, EntryState};
+use crate::queue::entry::{DropCause, Entry, EntryState, TrimCause};
 use crate::queue::ids::Reason;
 use crate::queue::limits;
 use crate::queue::ranges::from_sorted;
@@ -168,9 +168,9 @@ pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, 
     step.answer(ticket, Answer::Done);
 }
 
-pub(super) fn trim(step: &mut Step<'_>, ticket: Ticket, start: Offset) {
+pub(super) fn trim(step: &mut Step<'_>, ticket: Ticket, start: Offset, cause: TrimCause) {
     if start > step.view.queue.first_in_log() {
-        step.record(Change::Trimmed { start });
+        step.record(Change::Trimmed { start, cause });
     }
     step.answer(ticket, Answer::Done);
 }

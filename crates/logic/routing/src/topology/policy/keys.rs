@@ -58,6 +58,7 @@ const KEYS: [Key; 25] = [
     key("alternate-exchange", Values::Name, &[], First, None),
     key("dead-letter-exchange", Values::Name, &[Stream], First, None),
     key("dead-letter-routing-key", Values::Name, &[Stream], First, None),
+    key("dead-letter-strategy", Values::Words(&["at-most-once", "at-least-once"]), &[Classic, Stream], First, None),
     key("message-ttl", Values::Between(0, DURATION_MS_MAX.cast_signed()), &[Stream], Lower, Some(Lower)),
     key("expires", Values::Between(1, DURATION_MS_MAX.cast_signed()), &[Stream], Lower, Some(Lower)),
     key("max-length", COUNT, &[Stream], Lower, Some(Lower)),
@@ -73,7 +74,6 @@ const KEYS: [Key; 25] = [
     key("initial-cluster-size", Values::Between(1, i64::MAX), &[Classic, Quorum], Second, None),
     // These have nothing to control here.
     key("consumer-disconnected-timeout", COUNT, &[], First, None),
-    key("dead-letter-strategy", Values::Words(&["at-most-once", "at-least-once"]), &[Classic, Stream], First, None),
     key("max-in-memory-bytes", COUNT, &[Classic, Stream], First, Some(Lower)),
     key("max-in-memory-length", COUNT, &[Classic, Stream], First, Some(Lower)),
     key("queue-leader-locator", LOCATORS, &[], First, None),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::QueueHost;
@@ -16,11 +17,20 @@ pub(super) struct Lifetime {
     had_consumers: bool,
     /// The earliest time for a deletion, after one has failed or had to wait.
     deletes_from: Instant,
+    /// The end of the messages when the deletion became due, with the last use before that.
+    end_when_due: Option<(Offset, Instant)>,
 }
 
 impl Lifetime {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { used_at: now, alone_since: None, has_consumers: false, had_consumers: false, deletes_from: now }
+        Self {
+            used_at: now,
+            alone_since: None,
+            has_consumers: false,
+            had_consumers: false,
+            deletes_from: now,
+            end_when_due: None,
+        }
     }
 }
 
@@ -47,15 +57,26 @@ impl QueueHost<'_> {
 
     /// Returns whether it has deleted the queue.
     async fn delete(&mut self) -> Result<bool> {
-        if !self.queue.is_adopted() && self.store.queue.others_have_messages() {
+        if !self.queue.is_adopted() && self.store.queue.others_have_messages().await {
             return Ok(false);
         }
-        if self.is_dead_lettering().await? {
+        if self.is_dead_lettering().await? || self.has_delayed_messages().await? {
             return Ok(false);
         }
         // A node that was frozen has not seen the clients of its successor.
         self.store.queue.confirm_leader().await?;
         Ok(self.service.drop_queue(self.queue.id).await.is_ok())
+    }
+
+    /// Returns whether the queue holds messages back for a delayed exchange, which would give them to the next queue with its
+    /// name. Those that arrive after its deletion became due do not count, or they could keep it for ever.
+    async fn has_delayed_messages(&mut self) -> Result<bool> {
+        let end = match self.lifetime.end_when_due {
+            Some((end, used_at)) if used_at == self.lifetime.used_at => end,
+            _ => self.store.queue.open_range().await?.1,
+        };
+        self.lifetime.end_when_due = Some((end, self.lifetime.used_at));
+        self.store.queue.has_delayed_before(end).await
     }
 
     /// Returns when the host has to run even if nothing is announced.

@@ -17,6 +17,8 @@ impl QueueHost<'_> {
     }
 
     pub(super) async fn follow(&mut self, queue: Arc<Queue>) -> Result<()> {
+        // What consumers have rejected so far dies under the old policy.
+        self.store_settlements().await?;
         self.store.configure(&queue).await?;
         let before = std::mem::replace(&mut self.queue, Arc::clone(&queue));
         let (old, new) = (&before.options, &queue.options);

@@ -1,0 +1,88 @@
+//! What a partition has to know about its readers and cannot find in its own log: whether a declared queue owns its topic,
+//! and how far consumer groups have read it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use highwater_groups::deletion::{Cause, Reader, waits_for};
+use highwater_metadata::MetadataImage;
+use highwater_types::{FeatureLevel, Offset, TopicPartition};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::{PartitionHandle, partition_of};
+use crate::coordinator;
+use crate::planted::{Bug, is_planted};
+
+/// The most queries that wait, and that one request to the other nodes carries.
+const QUERIES_MAX: usize = 4_096;
+
+/// The consumer group with the lowest committed offset in a partition.
+#[derive(Clone, Debug)]
+pub(crate) struct SlowestConsumer {
+    pub(crate) offset: Offset,
+    pub(crate) group: String,
+}
+
+/// Asks for the slowest consumer group of a partition. The sender is dropped if some coordinator does not answer.
+pub(crate) type ConsumerQuery = (TopicPartition, oneshot::Sender<Option<SlowestConsumer>>);
+
+/// The way from a partition to the metadata and to the coordinators. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct TopicReaders {
+    images: watch::Receiver<Arc<MetadataImage>>,
+    queries: mpsc::Sender<ConsumerQuery>,
+}
+
+/// For a partition outside a cluster, which has neither declared queues nor consumer groups.
+impl Default for TopicReaders {
+    fn default() -> Self {
+        Self::new(watch::channel(Arc::default()).1).0
+    }
+}
+
+impl TopicReaders {
+    /// Also returns the queries, which the node has to answer.
+    pub(crate) fn new(images: watch::Receiver<Arc<MetadataImage>>) -> (Self, mpsc::Receiver<ConsumerQuery>) {
+        let (queries, receiver) = mpsc::channel(QUERIES_MAX);
+        (Self { images, queries }, receiver)
+    }
+
+    /// Returns false before the first consumer group of the cluster, and while older nodes would not answer.
+    fn can_ask(&self) -> bool {
+        let image = self.images.borrow();
+        image.feature_level() >= FeatureLevel::DELETION_RULE && coordinator::topic(&image).is_some()
+    }
+
+    async fn ask(&self, partition: TopicPartition) -> Result<Option<SlowestConsumer>, oneshot::error::RecvError> {
+        let (reply, answer) = oneshot::channel();
+        let _node_stops = self.queries.send((partition, reply)).await;
+        answer.await
+    }
+}
+
+impl PartitionHandle {
+    /// Returns the queue group of the declared queue for which the topic was created.
+    pub(crate) fn owning_group(&self) -> Option<&'static str> {
+        self.readers.images.borrow().owning_group(partition_of(self.reader.log.key()).topic)
+    }
+
+    /// Returns the first offset that has to stay for a consumer group: [`Offset::MAX`] if there is none, and zero if that is
+    /// unknown. It includes every commit that was confirmed before the call. This may cost a request to each node, so call it
+    /// only when there is something to delete.
+    pub async fn held_for_consumers(&self, cause: Cause) -> Offset {
+        if !waits_for(cause, Reader::ConsumerGroup) || !self.readers.can_ask() || is_planted(Bug::CommitHoldsNothing) {
+            return Offset::MAX;
+        }
+        let Ok(slowest) = self.readers.ask(partition_of(self.reader.log.key())).await else { return Offset::ZERO };
+        self.has_consumers.store(slowest.is_some(), Ordering::Relaxed);
+        slowest.map_or(Offset::MAX, |slowest| slowest.offset)
+    }
+
+    /// Returns the slowest consumer group, if the last such call has found any.
+    pub(crate) async fn holding_consumer(&self) -> Option<SlowestConsumer> {
+        if !self.has_consumers.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.readers.ask(partition_of(self.reader.log.key())).await.ok()?
+    }
+}
