@@ -49,10 +49,12 @@ impl Files {
             }
         }
         if schemas.is_empty() {
-            Err(format!("{} has no .avsc or .proto file", path.display()))
-        } else {
-            Ok(Self(schemas))
+            return Err(format!("{} has no .avsc or .proto file", path.display()));
         }
+        if schemas.values().all(|(_, schema)| matches!(&**schema, Schema::Protobuf(file) if !file.has_message())) {
+            return Err(format!("{} declares no message; name the file with the type of the records", path.display()));
+        }
+        Ok(Self(schemas))
     }
 
     /// Returns the schema with an id, or without one that of a topic.

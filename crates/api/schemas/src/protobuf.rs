@@ -79,6 +79,10 @@ impl Schema {
         compiler.descriptor_pool().get_file_by_name(name).map(Self).ok_or_else(|| format!("{name} is missing"))
     }
 
+    pub(crate) fn has_message(&self) -> bool {
+        self.0.messages().next().is_some()
+    }
+
     /// The library accepts some invalid schemas, such as a map without a key, and panics when it uses them.
     pub(crate) fn decode(&self, frame: Frame) -> Result<String> {
         catch_unwind(AssertUnwindSafe(|| self.to_json(frame))).map_err(|_| "the schema is invalid")?

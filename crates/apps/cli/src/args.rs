@@ -11,6 +11,7 @@ use highwater_types::{TopicName, text_file};
 
 use crate::console::remark;
 use crate::error::{CliError, explained};
+use crate::input::read_file;
 use crate::{
     access_key, acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man,
     message, mirror, produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
@@ -233,10 +234,10 @@ impl AccessArgs {
         let mut tls = None;
         if let Some(ca) = &self.ca {
             let system = ca.as_path() == Path::new(SYSTEM);
-            tls = Some(if system { Tls::new() } else { Tls::new().authority(read(ca, pem)?) });
+            tls = Some(if system { Tls::new() } else { Tls::new().authority(read_file(ca, pem)?) });
         }
         if let (Some(cert), Some(key)) = (&self.cert, &self.cert_key) {
-            tls = Some(tls.unwrap_or_default().certificate(read(cert, pem)?, read(key, pem)?));
+            tls = Some(tls.unwrap_or_default().certificate(read_file(cert, pem)?, read_file(key, pem)?));
         }
         Ok(tls)
     }
@@ -256,18 +257,12 @@ impl AccessArgs {
 
     fn password(&self, user: &str) -> Result<String, CliError> {
         match &self.password_file {
-            Some(path) => read(path, text_file::decode_password),
+            Some(path) => read_file(path, text_file::decode_password),
             None => std::env::var(PASSWORD).map_err(|_| {
                 CliError::Usage(format!("no password for user {user}: set {PASSWORD}, or use --password-file"))
             }),
         }
     }
-}
-
-#[allow(clippy::disallowed_methods, reason = "files of the user of the command line; only the broker is simulated")]
-fn read<T>(path: &Path, decode: fn(Vec<u8>) -> io::Result<T>) -> Result<T, CliError> {
-    let content = std::fs::read(path).and_then(decode);
-    content.map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))
 }
 
 /// Refuses what is not PEM. The TLS library would take it for an empty list, and blame the server's certificate.

@@ -86,12 +86,30 @@ pub fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
 
-/// Returns the text of a file.
+/// Returns the text of a file. If its lines end in `\r` alone, they get `\n`: a parser would take them all for the
+/// comment in the first one.
 ///
 /// # Errors
 /// Fails if it is neither UTF-8 nor UTF-16. The message names the line, but not its content, which may be secret.
 pub fn decode(bytes: impl AsRef<[u8]>) -> io::Result<String> {
-    let bytes = Decoder::default().push(bytes.as_ref(), true)?;
+    let text = decode_exactly(bytes.as_ref())?;
+    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+}
+
+/// Returns the text of a file that is of no use without content.
+///
+/// # Errors
+/// As [`decode`], and if it is blank.
+pub fn decode_filled(bytes: impl AsRef<[u8]>) -> io::Result<String> {
+    let text = decode(bytes)?;
+    if text.trim().is_empty() {
+        return Err(invalid("it is empty; check its name, and the command that wrote it"));
+    }
+    Ok(text)
+}
+
+fn decode_exactly(bytes: &[u8]) -> io::Result<String> {
+    let bytes = Decoder::default().push(bytes, true)?;
     let bytes = without_mark(&bytes);
     std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
         let line = 1 + bytes.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count();
@@ -104,7 +122,7 @@ pub fn decode(bytes: impl AsRef<[u8]>) -> io::Result<String> {
 /// # Errors
 /// The same as for [`decode`].
 pub fn decode_password(bytes: impl AsRef<[u8]>) -> io::Result<String> {
-    Ok(decode(bytes)?.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(decode_exactly(bytes.as_ref())?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Returns a PEM file as parsers expect it. The comments between its sections may be in any encoding, and a chain that
@@ -165,5 +183,11 @@ mod tests {
     #[test]
     fn a_pem_file_keeps_its_comments_and_loses_every_mark() {
         assert_eq!(decode_pem(b"\xef\xbb\xbfM\xfcller\n\xef\xbb\xbf-----\n".to_vec()), b"M\xfcller\n-----\n");
+    }
+
+    #[test]
+    fn a_carriage_return_alone_ends_a_line_except_in_a_password() {
+        assert_eq!(decode("# a\rb\r").unwrap(), "# a\nb\n");
+        assert_eq!(decode_password("a\rb\r").unwrap(), "a\rb");
     }
 }

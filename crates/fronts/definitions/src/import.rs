@@ -64,7 +64,25 @@ fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Res
     reader.check_faults()?;
     reader.skipped.add_vhost(reader.vhost.as_deref().unwrap_or_default(), &file, false);
     reader.skipped.add_rest(&file);
-    Ok(reader.skipped.into_list())
+    let skipped = reader.skipped.into_list();
+    if rehearsal.is_empty() && !skipped.is_empty() {
+        let reasons = Vec::from_iter(skipped.iter().map(|it| format!("{}: {}", it.what, it.advice)));
+        return Err(ApiError::invalid(with_list(
+            "nothing was imported, because no part of the file can be used:",
+            &reasons,
+        )));
+    }
+    Ok(skipped)
+}
+
+/// Returns a heading, and a line for each of the first faults.
+fn with_list(heading: &str, faults: &[impl std::fmt::Display]) -> String {
+    let mut text = heading.to_owned();
+    text.extend(faults.iter().take(FAULTS_SHOWN).map(|fault| format!("\n  {fault}")));
+    if faults.len() > FAULTS_SHOWN {
+        text.push_str(&format!("\n  and {} more", faults.len() - FAULTS_SHOWN));
+    }
+    text
 }
 
 /// Takes the operator policies out of the parameters, and returns them in the form of policies.
@@ -210,11 +228,7 @@ impl Reader<'_> {
 
     fn check_faults(&self) -> Result<()> {
         let Some(first) = self.faults.first() else { return Ok(()) };
-        let mut text = "nothing was imported; correct or remove these definitions:".to_owned();
-        text.extend(self.faults.iter().take(FAULTS_SHOWN).map(|fault| format!("\n  {fault}")));
-        if self.faults.len() > FAULTS_SHOWN {
-            text.push_str(&format!("\n  and {} more", self.faults.len() - FAULTS_SHOWN));
-        }
+        let text = with_list("nothing was imported; correct or remove these definitions:", &self.faults);
         Err(if first.code == ErrorCode::PermissionDenied {
             ApiError::new(first.code, text)
         } else {

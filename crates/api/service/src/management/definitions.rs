@@ -113,6 +113,11 @@ impl Rehearsal {
         self.attempt(Stage::Vhosts, VirtualHost::new(self.service.clone(), name), Request::CreateVhost(name.to_owned()))
     }
 
+    /// Returns whether nothing was declared, not even something that exists.
+    pub fn is_empty(&self) -> bool {
+        self.existing == 0 && self.stages.iter().all(Vec::is_empty)
+    }
+
     /// Returns whether the cluster can have policies, and settings of virtual hosts.
     pub fn has_policies(&self) -> bool {
         self.image.feature_level() >= FeatureLevel::SEVENTEEN

@@ -10,6 +10,7 @@ use highwater_types::text_file;
 
 use crate::console::remark;
 use crate::error::CliError;
+use crate::input::read_file;
 
 /// The properties that only librdkafka has, in whose files a backslash is an ordinary character.
 const LITERAL: [&str; 5] =
@@ -17,7 +18,7 @@ const LITERAL: [&str; 5] =
 
 pub(super) fn login(path: &Path) -> Result<MirrorLogin, CliError> {
     let refused = |reason: String| CliError::Usage(format!("cannot use {}: {reason}", path.display()));
-    let mut properties = parse(&std::fs::read(path).and_then(text_file::decode).map_err(|it| refused(it.to_string()))?);
+    let mut properties = parse(&read_file(path, text_file::decode)?);
     let login = take_login(&mut properties).map_err(refused)?;
     // What has no dot may be a piece of a password.
     let unused: Vec<_> = properties.into_keys().filter(|name| name.contains('.')).collect();
@@ -42,10 +43,24 @@ fn parse(text: &str) -> BTreeMap<String, String> {
             line.pop();
             line.push_str(lines.next().unwrap_or_default());
         }
-        let (name, value) = line.split_once(['=', ':']).unwrap_or((&line, ""));
+        let (name, value) = split_property(&line);
         properties.insert(name.trim().to_owned(), unescaped(value.trim()));
     }
     properties
+}
+
+/// As in Java, a name ends at `=`, `:` or a space.
+fn split_property(line: &str) -> (&str, &str) {
+    let (name, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
+    let rest = rest.trim_start();
+    (name, rest.strip_prefix(['=', ':']).unwrap_or(rest))
+}
+
+/// Returns whether a client that has neither TLS nor a login may have a property of this name.
+fn is_of_plain_client(name: &str) -> bool {
+    let is_name = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
+    let is_of_login = ["security", "sasl", "ssl"].iter().any(|word| name.to_ascii_lowercase().contains(word));
+    is_name && name.starts_with(char::is_alphabetic) && !is_of_login
 }
 
 fn unescaped(text: &str) -> String {
@@ -105,6 +120,11 @@ fn take_word(jaas: &mut &str, separators: &str) -> String {
 }
 
 fn take_login(properties: &mut BTreeMap<String, String>) -> Result<MirrorLogin, String> {
+    if !properties.contains_key("security.protocol") && !properties.keys().all(|name| is_of_plain_client(name)) {
+        return Err("it has no security.protocol, so nothing in it would be used; give the properties of a Kafka \
+                    client, with a line such as security.protocol=SASL_SSL"
+            .to_owned());
+    }
     let mut take = |names: &[&str]| names.iter().filter_map(|name| properties.remove(*name)).last();
     let protocol = take(&["security.protocol"]).unwrap_or_else(|| "PLAINTEXT".to_owned()).to_ascii_uppercase();
     if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
@@ -204,5 +224,17 @@ mod tests {
         let path = file.path().display();
         let error = take_login(&mut parse(&format!("security.protocol=SSL\nssl.ca.location={path}"))).unwrap_err();
         assert!(error.starts_with(&format!("{path} is no CA certificate")), "{error}");
+    }
+
+    #[test]
+    fn a_login_that_cannot_be_read_does_not_become_plain_text() {
+        let has_tls = |text| take_login(&mut parse(text)).map(|login| login.tls);
+        for text in
+            ["{\"tls\": true}", "KAFKA_SECURITY_PROTOCOL=SSL", "sasl.username=ann", "-----BEGIN CERTIFICATE-----"]
+        {
+            assert!(has_tls(text).unwrap_err().contains("no security.protocol"), "{text}");
+        }
+        assert_eq!(has_tls("security.protocol SSL"), Ok(true));
+        assert_eq!(has_tls("bootstrap.servers=kafka:9092\nacks=all"), Ok(false));
     }
 }

@@ -29,7 +29,7 @@ type Read = Result<Result<Bytes, Size>, ProduceStop>;
 pub(super) struct Source {
     kind: Kind,
     text: Text,
-    /// True if the values are not stored as they are read, so that their peculiarities do not matter.
+    /// True if the lines are decoded but not cleaned, because a line end in a quoted cell belongs to a record.
     is_csv: bool,
     /// The limit of the topic, for error messages.
     size_max: usize,
@@ -63,7 +63,8 @@ impl Source {
             Kind::Input { chunks: input::stdin_chunks(), lines: Box::new(lines), has_ended: false, what }
         };
         let has_lines = !matches!(kind, Kind::Files { .. }) && separator == b"\n";
-        Self { kind, text: Text::new(args.clean_text || args.from_json, has_lines), is_csv: args.from_csv, size_max }
+        let text = Text::new(args.clean_text || args.from_json || args.from_csv, has_lines);
+        Self { kind, text, is_csv: args.from_csv, size_max }
     }
 
     /// Waits until values may be available; returns `false` at the end of the source. Cancel-safe: dropping the future
@@ -100,7 +101,10 @@ impl Source {
     /// Returns the next available value; `None` if the caller must wait for more.
     pub(super) fn next_value(&mut self) -> Result<Option<Bytes>, ProduceStop> {
         let Some(value) = self.next_as_read()? else { return Ok(None) };
-        for warning in self.text.warnings(if self.is_csv { b"" } else { &value }) {
+        if self.is_csv {
+            return Ok(Some(value));
+        }
+        for warning in self.text.warnings(&value) {
             remark(format_args!("warning: {} {warning}", self.which()));
         }
         let not_text =
@@ -133,6 +137,7 @@ impl Source {
             Kind::Values { count, .. } => format!("value {count}"),
             Kind::Files { last, .. } if last.as_os_str() == "-" => "standard input".to_owned(),
             Kind::Files { last, .. } => last.display().to_string(),
+            Kind::Input { lines, .. } if lines.count == 0 => "standard input".to_owned(),
             Kind::Input { lines, what, .. } => format!("{what} {}", lines.count),
         }
     }

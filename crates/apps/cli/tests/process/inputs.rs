@@ -174,3 +174,21 @@ fn a_level_of_the_log_is_known_by_its_names() {
     let data = tempfile::tempdir().unwrap();
     refused_start(data.path(), &["--log", "warnning"], 2, &["warnning", "error, warn"]);
 }
+
+#[test]
+fn a_file_of_which_nothing_can_be_used_is_refused() {
+    let fixture = Fixture::new();
+    fixture.topic("orders");
+    let import = |file: &str| fixture.run_with(&["amqp", "import", "-"], file.as_bytes());
+    refused(&import(r#"{"Queues":[{"name":"mail"}]}"#), 1, &["nothing was imported", "section 'Queues'"]);
+    refused(&import(r#"{"users":[{"name":"ann"}]}"#), 1, &["nothing was imported", "highwater user create"]);
+    import(r#"{"queues":[]}"#).ok();
+
+    let folder = tempfile::tempdir().unwrap();
+    let blank = folder.path().join("blank.proto");
+    std::fs::write(&blank, "\u{feff}\r\n").unwrap();
+    let with_blank = |line: &str| fixture.run(&Vec::from_iter(line.split(' ').chain(blank.to_str())));
+    refused(&with_blank("consume orders --exit-at-end --schemas"), 2, &["blank.proto", "no message"]);
+    let create = "webhook create w --topic orders --url http://127.0.0.1:1 --replace --header-file";
+    refused(&with_blank(create), 2, &["blank.proto", "empty"]);
+}

@@ -89,3 +89,20 @@ fn passwords_certificates_settings_and_profiles_are_read() {
         assert!(run(&["profile", "list"]).contains("prod"));
     }
 }
+
+#[test]
+fn an_export_is_read_as_spreadsheets_save_it_or_is_refused() {
+    let fixture = Fixture::new();
+    fixture.topic("copy");
+    let import = |input: &[u8]| fixture.run_with(&["produce", "copy", "--from-csv", "--new-time"], input);
+    let export =
+        "Partition,offset,time,key,value,headers\n0,0,2026-01-31T08:00:00Z,k,\"zwölf;\n\u{feff}x\",{}\n,,,,,\n";
+    for delimiter in [",", ";", "\t"] {
+        for input in from_windows(&export.replace(',', delimiter)) {
+            import(&input).ok();
+        }
+    }
+    refused(&import(export.replace('\n', "\r").as_bytes()), 1, &["line 1", "several rows"]);
+    refused(&import(b""), 1, &["standard input", "empty"]);
+    assert_eq!(fixture.read("copy"), "zwölf;\r\n\u{feff}x\n".repeat(6).as_bytes());
+}
