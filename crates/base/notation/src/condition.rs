@@ -12,7 +12,7 @@ mod syntax;
 
 pub use dead::{Cause, DeadCondition, DeadTest, Death, parse_offsets};
 pub use record::{Condition, RecordParts, RecordTest};
-pub use syntax::comparison_text;
+pub use syntax::{comparison_text, is_meant_as_condition};
 
 /// An error: a text is not a condition, or is ambiguous.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

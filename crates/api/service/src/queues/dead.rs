@@ -8,17 +8,15 @@ use std::collections::BTreeMap;
 use futures_util::stream::{self, StreamExt as _};
 use highwater_groups::queue::GroupId;
 use highwater_metadata::Access;
-use highwater_notation::condition::{DeadCondition, DeadTest};
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Offset, Operation, TopicName};
 
-pub(super) use self::filter::conditions_of;
+pub(super) use self::filter::Wanted;
 pub(super) use self::search::waits;
 use super::Declared;
 use super::limits::{ANSWER_BYTES, Part, messages_max};
 use super::partitions::{CALLS_MAX, LedPartition};
 use super::records::read_by_offset;
-use super::selection::parse_conditions;
 use crate::management::printable;
 use crate::{ApiError, Result, Service};
 
@@ -33,6 +31,10 @@ pub(super) struct Place {
 }
 
 impl Place {
+    fn access(&self) -> Access<'_> {
+        Access::topic(Operation::Read, &self.topic)
+    }
+
     pub(super) fn filter(&self) -> v1::DeadFilter {
         let start = Some(self.filter.start.unwrap_or(0).max(self.at.offset));
         v1::DeadFilter { partition: Some(self.at.partition), start, ..self.filter.clone() }
@@ -42,11 +44,11 @@ impl Place {
 impl Service {
     /// Lists the dead letters of a queue group, with their journals.
     pub(crate) async fn list_dead(&self, request: v1::ListDeadRequest) -> Result<v1::ListDeadResponse> {
-        let places =
-            self.dead_places(&request.topic, &request.group, request.filter.as_ref(), request.from.as_ref())?;
+        let wanted = Wanted::parse(request.filter.as_ref())?;
+        let places = self.dead_places(&request.topic, &request.group, &wanted, request.from.as_ref())?;
         let listed = self.with_answer_place(|| self.list_places(&request, places.clone())).await?;
         if listed.messages.is_empty() && !listed.has_more && request.from.is_none() {
-            self.check_empty_answer(&request.topic, &request.group, request.filter.as_ref())?;
+            Box::pin(self.check_empty_answer(&request.topic, &request.group, &wanted)).await?;
         }
         Ok(listed)
     }
@@ -104,11 +106,11 @@ impl Service {
         &self,
         topic: &str,
         group: &str,
-        filter: Option<&v1::DeadFilter>,
+        wanted: &Wanted,
         from: Option<&v1::DeadCursor>,
     ) -> Result<Vec<Place>> {
-        let filter = filter.cloned().unwrap_or_default();
-        self.check_filter(&filter)?;
+        let filter = &wanted.fields;
+        self.check_filter(filter)?;
         let count = self.router.topic(&TopicName::new(topic)?)?.partition_count();
         let own =
             filter.partition.map_or(0..=count.saturating_sub(1), |partition| partition..=partition).map(|partition| {
@@ -116,13 +118,9 @@ impl Service {
                 Place { at, topic: topic.to_owned(), filter: filter.clone() }
             });
         let mut places: Vec<Place> = own.collect();
-        if let Some((queue, topics)) = self.dead_letter_topics(topic, group, &filter) {
-            let readable = topics.into_iter().filter(|topic| self.may(&Access::topic(Operation::Read, topic)));
-            places.extend(readable.map(|topic| Place {
-                at: v1::DeadCursor { topic: topic.clone(), ..Default::default() },
-                topic,
-                filter: v1::DeadFilter { died_in: queue.name().to_owned(), ..filter.clone() },
-            }));
+        if !wanted.names_place() {
+            places
+                .extend(self.dead_letter_places(topic, group, filter).into_iter().filter(|it| self.may(&it.access())));
         }
         let order = |at: &v1::DeadCursor| (at.topic.clone(), at.partition);
         places.sort_by_key(|place| order(&place.at));
@@ -135,25 +133,28 @@ impl Service {
         Ok(places)
     }
 
-    /// Returns a declared queue and the topics of its dead-letter queues, unless a filter excludes these.
-    fn dead_letter_topics(&self, topic: &str, group: &str, filter: &v1::DeadFilter) -> Option<(Declared, Vec<String>)> {
+    /// Returns the dead-letter queues of a declared queue, unless a filter asks for what has died in another one.
+    fn dead_letter_places(&self, topic: &str, group: &str, filter: &v1::DeadFilter) -> Vec<Place> {
         let image = self.router.image();
-        let is_of_place = |test: &DeadTest| matches!(test, DeadTest::Partition(_) | DeadTest::Offsets(_));
-        let names_place = filter.partition.is_some()
-            || filter.start.or(filter.end).is_some()
-            || !filter.offsets.is_empty()
-            || conditions_of(filter).iter().any(|condition| condition.requires(is_of_place));
-        let follows = !names_place && self.may_ask_others() && image.feature_level() >= FeatureLevel::SIXTEEN;
-        let queue = self.declared(topic, group).filter(|it| follows && ["", it.name()].contains(&&*filter.died_in))?;
-        let targets = queue.dead_letter_queues(&image);
-        Some((queue, targets.iter().filter_map(|target| target.topic(&image)).map(TopicName::to_string).collect()))
+        let Some(queue) = self.declared(topic, group) else { return Vec::new() };
+        let can_follow = self.may_ask_others() && image.feature_level() >= FeatureLevel::SIXTEEN;
+        if !can_follow || !["", queue.name()].contains(&&*filter.died_in) {
+            return Vec::new();
+        }
+        let place = |topic: &TopicName| Place {
+            at: v1::DeadCursor { topic: topic.to_string(), ..Default::default() },
+            topic: topic.to_string(),
+            filter: v1::DeadFilter { died_in: queue.name().to_owned(), ..filter.clone() },
+        };
+        queue.dead_letter_queues(&image).iter().filter_map(|target| target.topic(&image)).map(place).collect()
     }
 
     /// Refuses the answer that no dead letter matches, if they may lie where the client or this cluster cannot look, or if the filter names a
     /// queue from which none can come. Those of a queue that was deleted can still be selected.
-    pub(super) fn check_empty_answer(&self, topic: &str, group: &str, filter: Option<&v1::DeadFilter>) -> Result<()> {
-        let (filter, image) = (filter.cloned().unwrap_or_default(), self.router.image());
-        let (queue, origin) = (self.declared(topic, group), filter.died_in.as_str());
+    pub(super) async fn check_empty_answer(&self, topic: &str, group: &str, wanted: &Wanted) -> Result<()> {
+        let image = self.router.image();
+        let queue = self.declared(topic, group);
+        let origin = wanted.fields.died_in.as_str();
         let name = queue.as_ref().map_or(group, Declared::name);
         let is_origin =
             queue.as_ref().and_then(|it| it.neighbour(&image, origin)).is_some_and(|it| it.dies_into(&image, name));
@@ -165,20 +166,50 @@ impl Service {
         if queue.is_some() && self.may_ask_others() {
             self.require(FeatureLevel::SIXTEEN, "looking into dead-letter queues")?;
         }
-        let (_, topics) = self.dead_letter_topics(topic, group, &filter).unzip();
-        let check = |topic: &String| self.check("list dead letters", &Access::topic(Operation::Read, topic));
-        topics.iter().flatten().try_for_each(check)
+        if wanted.names_place() {
+            return self.check_none_moved(topic, group, &wanted.fields).await;
+        }
+        let places = self.dead_letter_places(topic, group, &wanted.fields);
+        places.iter().try_for_each(|place| self.check("list dead letters", &place.access()))
+    }
+
+    /// Refuses a partition or offsets for dead letters that have moved. Each has had two offsets, and either may be meant.
+    async fn check_none_moved(&self, topic: &str, group: &str, filter: &v1::DeadFilter) -> Result<()> {
+        let anywhere =
+            v1::DeadFilter { start: None, end: None, offsets: Vec::new(), conditions: Vec::new(), ..filter.clone() };
+        for place in self.dead_letter_places(topic, group, &anywhere) {
+            if self.may(&place.access()) && self.has_dead_letter(group, &place).await? {
+                let origin = &place.filter.died_in;
+                let declared = self.declared(&place.topic, group);
+                let holder = declared.as_ref().map_or(place.topic.as_str(), Declared::name);
+                return Err(ApiError::invalid(printable(&format!(
+                    "dead letters of '{origin}' have moved to '{holder}', and have new offsets there; to select them by \
+                     partition or offset, name the queue '{holder}', with the condition died-in={origin}"
+                ))));
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_dead_letter(&self, group: &str, place: &Place) -> Result<bool> {
+        let look = v1::ListDeadRequest { group: group.to_owned(), messages_max: 1, ..Default::default() };
+        match self.list_place(&look, place).await {
+            // A dead-letter queue gets its group when it is first used.
+            Err(error) if error.code == ErrorCode::UnknownGroup => Ok(false),
+            listed => Ok(!listed?.messages.is_empty()),
+        }
     }
 
     /// Refuses a redrive from several dead-letter queues, because an exchange may have given a copy to each.
     pub(super) async fn check_one_source(&self, request: &v1::MoveDeadRequest, places: &[Place]) -> Result<()> {
         let targets: Vec<&Place> = places.iter().filter(|place| !place.at.topic.is_empty()).collect();
-        let look = v1::ListDeadRequest { group: request.group.clone(), messages_max: 1, ..Default::default() };
+        if targets.len() < 2 {
+            return Ok(());
+        }
         let mut filled = Vec::new();
-        for place in targets.iter().filter(|_| targets.len() > 1) {
-            match self.list_place(&look, place).await {
-                Err(error) if error.code == ErrorCode::UnknownGroup => {}
-                listed => filled.extend(listed?.messages.first().map(|_| *place)),
+        for place in targets {
+            if self.has_dead_letter(&request.group, place).await? {
+                filled.push(place);
             }
             if let [one, other] = filled[..] {
                 let name = |place: &Place| self.declared(&place.topic, &request.group).map(|it| it.name().to_owned());
@@ -193,9 +224,9 @@ impl Service {
         Ok(())
     }
 
-    /// Refuses a filter that is invalid, or that an older node would take for another one.
+    /// Refuses a filter that an older node would take for another one.
     fn check_filter(&self, filter: &v1::DeadFilter) -> Result<()> {
-        if !parse_conditions::<DeadCondition>(&filter.conditions)?.is_empty() {
+        if !filter.conditions.is_empty() {
             self.require(FeatureLevel::CONDITIONS, "selecting dead letters by this condition")?;
         }
         if !filter.died_in.is_empty() || !filter.offsets.is_empty() {
@@ -215,7 +246,8 @@ impl LedPartition {
         request: &v1::ListDeadRequest,
     ) -> Result<v1::ListDeadResponse> {
         let (max, group) = (messages_max(request.messages_max, request.with_records), GroupId::new(&request.group)?);
-        let found = self.find_dead(service, (&request.topic, &group), request.filter.as_ref(), max).await?;
+        let wanted = Wanted::parse(request.filter.as_ref())?;
+        let found = self.find_dead(service, (&request.topic, &group), &wanted, max).await?;
         let offsets: Vec<Offset> = found.messages.iter().map(|(offset, _)| *offset).collect();
         let (mut records, searched) = match request.with_records {
             true => read_by_offset(&self.handle, &offsets).await?,

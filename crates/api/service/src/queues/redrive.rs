@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use highwater_groups::queue::ranges::from_sorted;
 use highwater_groups::queue::{Answer, Command, GroupId};
-use highwater_notation::condition::{Cause, DeadTest};
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Offset, Timestamp};
 
-use super::dead::Place;
+use super::dead::{Place, Wanted};
 use super::outcomes::mismatched;
 use super::partitions::LedPartition;
 use crate::Service;
@@ -54,7 +53,8 @@ impl Service {
     /// Continues or begins a pass, until it ends, the requested number is reached, or the call has taken long enough.
     async fn move_dead(&self, what: Move, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
         let v1::MoveDeadRequest { topic, group, filter, from, validate_only, .. } = &request;
-        let mut places = self.dead_places(topic, group, filter.as_ref(), from.as_ref())?;
+        let wanted = Wanted::parse(filter.as_ref())?;
+        let mut places = self.dead_places(topic, group, &wanted, from.as_ref())?;
         if what == Move::Drop && !request.with_dead_letter_queues {
             // The client of 0.3.0 does not list those messages, so its user has not seen them.
             places.retain(|place| place.at.topic.is_empty());
@@ -102,7 +102,7 @@ impl Service {
         }
         let next = places.next().map(|place| v1::DeadCursor { started_at_ms: started_at.as_ms(), ..place.at });
         if done.messages + done.left == 0 && next.is_none() && from.is_none() {
-            self.check_empty_answer(topic, group, filter.as_ref())?;
+            Box::pin(self.check_empty_answer(topic, group, &wanted)).await?;
         }
         Ok(v1::MoveDeadResponse { has_more: next.is_some(), next, ..done })
     }
@@ -131,18 +131,12 @@ impl Service {
 
 /// Refuses to drop messages that have expired into a dead-letter queue, unless the filter asks for them. Its workers may only
 /// be late, and the messages delayed jobs.
-fn check_no_job(found: &[(Offset, v1::MessageStatus)], filter: Option<&v1::DeadFilter>) -> Result<()> {
-    let chooses =
-        |test: &DeadTest| matches!(test, DeadTest::Cause(Cause::Expired) | DeadTest::Reason(_) | DeadTest::Offsets(_));
-    let is_chosen = filter.is_some_and(|it| {
-        it.cause() == v1::DeathCause::Expired
-            || !it.reason.is_empty()
-            || it.end.is_some()
-            || !it.offsets.is_empty()
-            || super::dead::conditions_of(it).iter().any(|condition| condition.requires(chooses))
-    });
+fn check_no_job(found: &[(Offset, v1::MessageStatus)], wanted: &Wanted) -> Result<()> {
+    if wanted.chooses_expired() {
+        return Ok(());
+    }
     let has_expired = |it: &v1::MessageStatus| it.death.is_some_and(|death| death.cause() == v1::DeathCause::Expired);
-    match found.iter().find_map(|(_, it)| it.died_in.as_ref().filter(|_| has_expired(it) && !is_chosen)) {
+    match found.iter().filter(|(_, it)| has_expired(it)).find_map(|(_, it)| it.died_in.as_ref()) {
         Some(origin) => Err(ApiError::invalid(printable(&format!(
             "messages that have expired in '{origin}' may be delayed jobs; if they are not, drop them with the condition \
              reason~expired"
@@ -160,9 +154,10 @@ impl LedPartition {
     ) -> Result<v1::MoveDeadResponse> {
         let group = GroupId::new(&request.group)?;
         let max = usize::try_from(request.messages_max.min(STEP_MAX)).unwrap_or(usize::MAX);
-        let found = self.find_dead(service, (&request.topic, &group), request.filter.as_ref(), max).await?;
+        let wanted = Wanted::parse(request.filter.as_ref())?;
+        let found = self.find_dead(service, (&request.topic, &group), &wanted, max).await?;
         if what == Move::Drop {
-            check_no_job(&found.messages, request.filter.as_ref())?;
+            check_no_job(&found.messages, &wanted)?;
         }
         let select = |waits: bool| -> Vec<Offset> {
             found.messages.iter().filter(|(_, it)| it.died_in.is_some() == waits).map(|(offset, _)| *offset).collect()

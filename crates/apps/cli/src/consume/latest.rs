@@ -11,7 +11,10 @@ pub(super) async fn print(reader: &mut Reader, printer: &mut Printer) -> Result<
     let mut newest = HashMap::new();
     while let Some(record) = reader.next_record().await {
         let record = detached(record?);
-        let Some(key) = record.key.clone().filter(|_| printer.is_within_times(&record)) else { continue };
+        if !printer.is_within_times(&record) {
+            continue;
+        }
+        let Some(key) = record.key.clone() else { continue };
         match record.value {
             Some(_) => newest.insert((record.partition, key), record),
             None => newest.remove(&(record.partition, key)),

@@ -110,9 +110,10 @@ mod tests {
 
     #[test]
     fn what_is_no_condition_is_refused_with_what_would_do() {
-        for text in ["reason=x", "reason~", "age=1h", "worker=x"] {
+        for text in ["reason=x", "age=1h", "worker=x"] {
             assert!(parse_condition(text).unwrap_err().reason.contains("reason~TEXT"), "{text}");
         }
+        assert!(parse_condition("reason~").unwrap_err().reason.contains("add a text"));
         for text in ["", "reason"] {
             assert!(parse_condition(text).unwrap_err().reason.contains("expected a comparison"), "{text}");
         }

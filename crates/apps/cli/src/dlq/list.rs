@@ -4,19 +4,22 @@
 
 use std::cmp::Reverse;
 
-use highwater_client::{Admin, DeadMessage};
+use highwater_client::{Admin, DeadFilter, DeadMessage, RequestError};
+use highwater_service::queues::OWN_KIND;
 use highwater_types::TopicName;
 
 use super::DeadMessages;
 use crate::console::remark;
 use crate::error::CliError;
 use crate::output::{OutputForm, Page, Table, print_json, row, write_stdout};
-use crate::queue::list;
+use crate::queue::list::{self, QueueRow};
 use crate::queue::status::{AttemptRow, StatusRow};
 use crate::record_json::OwnedJsonBytes;
 
 /// The maximum number of rows in a table without `--max`.
 const TABLE_MAX: u64 = 100;
+/// The messages of one request that only serves to count them.
+const COUNTED_AT_ONCE: u32 = 1_000;
 const NONE: &str = "there are no dead messages\n";
 
 row! {
@@ -38,6 +41,17 @@ row! {
 /// Prints the queue groups that have dead messages or could not be counted, those with the most first.
 pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: OutputForm) -> Result<(), CliError> {
     let mut queues = list::overview(admin, topic).await?;
+    // The list of all queues has the dead-letter queues themselves.
+    if topic.is_some() {
+        for queue in &mut queues {
+            match count_moved(admin, queue).await {
+                Ok(moved) => queue.dead = queue.dead.map(|held| held + moved),
+                Err(error) => {
+                    remark(format_args!("the count of {:?} lacks its dead-letter queues: {error}", queue.name))
+                }
+            }
+        }
+    }
     queues.retain(|queue| queue.dead != Some(0));
     queues.sort_by_key(|queue| Reverse(queue.dead));
     if form == OutputForm::Json {
@@ -51,6 +65,23 @@ pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: Out
     write_stdout(table.render(Page::stdout()).as_bytes())?;
     remark("'highwater dlq list QUEUE' lists the messages");
     Ok(())
+}
+
+/// Counts the dead letters of a queue that wait in its dead-letter queues, which other queues may share.
+async fn count_moved(admin: &Admin, queue: &QueueRow) -> Result<u64, RequestError> {
+    if queue.kind.as_deref().is_none_or(|kind| kind == OWN_KIND) {
+        return Ok(0);
+    }
+    let setup = admin.describe_queue_setup(&queue.topic, &queue.group).await?;
+    if setup.dead_letter_queues.is_empty() {
+        return Ok(0);
+    }
+    let mut pages = admin.dead_messages(&queue.topic, &queue.group, DeadFilter::new(), COUNTED_AT_ONCE, false).await?;
+    let mut moved = 0;
+    while let Some(page) = pages.next_page().await? {
+        moved += page.iter().filter(|message| message.topic.as_str() != queue.topic).count() as u64;
+    }
+    Ok(moved)
 }
 
 /// Prints the selected messages.

@@ -49,3 +49,24 @@ fn routes_are_built_followed_exported_and_removed() {
     run("exchange delete events --yes").ok();
     assert_eq!(json("exchange bindings"), json!([]));
 }
+
+#[test]
+fn dead_letters_that_have_moved_are_not_denied_under_the_name_of_their_source() {
+    let fixture = Fixture::new();
+    let run = |line: &str| fixture.run(&words(line));
+    let arguments = json!({"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-message-ttl": 1});
+    let source = |name| json!({"name": name, "durable": true, "arguments": arguments});
+    let file = json!({"queues": [{"name": "dead", "durable": true}, source("mail"), source("other")]});
+    fixture.run_with(&words("amqp import - --vhost /"), file.to_string().as_bytes()).ok();
+    run("exchange bind amq.fanout --queue mail").ok();
+    run("exchange publish amq.fanout hello").ok();
+    crate::until("it has moved", || {
+        run("dlq list dead").text().contains("mail") && fixture.json(&words("queue list mail"))[0]["dead"] == 0
+    });
+
+    assert_eq!(fixture.json(&words("dlq list mail"))["dead"], 1);
+    assert_eq!(run("dlq list other -o json").ok().text(), "");
+    refused(&run("dlq show mail --partition 0 --offset 0"), 1, &["moved to 'dead'", "died-in=mail"]);
+    assert!(run("dlq show dead --offset 0 --where died-in=mail").ok().text().contains("hello"));
+    assert!(run("dlq list other --offset 0").ok().text().contains("no dead messages"));
+}

@@ -110,7 +110,9 @@ impl QueueMessage {
 
     /// Settles the message with any outcome of a handler.
     pub fn settle(&self, outcome: MessageOutcome) -> Settle {
-        if let Some(named) = self.named.as_ref().filter(|_| outcome != MessageOutcome::Ack) {
+        if outcome != MessageOutcome::Ack
+            && let Some(named) = &self.named
+        {
             named.0.get_or_init(|| outcome.clone());
         }
         Settle::new(self.token.clone(), outcome)

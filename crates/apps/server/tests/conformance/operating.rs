@@ -171,6 +171,11 @@ async fn redrive_both(cluster: &Cluster, mut worker: Box<dyn Driver>) {
     assert_eq!(state(cluster, QUEUE).await["dead_letter_queues"], json!([DEAD]));
     let listed = cluster.ask(&format!("GET /v1/queues/{QUEUE}/-/dead"), Value::Null).await["dead"].clone();
     assert!(listed[0]["died_in"] == QUEUE && listed[0]["topic"] == DEAD && listed[1].is_null(), "{listed}");
+    for selection in [json!({"partition": 0}), json!({"where": ["offset>=0"]})] {
+        let request = format!("POST /v1/queues/{QUEUE}/-/dead/drop");
+        let (status, problem) = cluster.http(1, &request, "", &selection).await.unwrap();
+        assert!(status == 400 && problem.to_string().contains(&format!("moved to '{DEAD}'")), "{problem}");
+    }
 
     let redrive = async |name| cluster.ask(&format!("POST /v1/queues/{name}/-/dead/redrive"), json!({})).await;
     let redrive_from = async |origin: &str| {

@@ -51,6 +51,8 @@ fn a_replay_between_two_times_compares_each_timestamp_with_those_of_its_first_re
 fn a_condition_selects_dead_letters_over_http_or_is_refused() {
     simulate(3, async |cluster| {
         settle_orders(cluster, &[1, 2, 3, 4], "reject").await;
+        let both = cluster.ask(&format!("GET {QUEUE}/dead?where=.age%3E1&where=.age%3C3"), Value::Null).await;
+        assert!(both["dead"][0]["offset"] == 1 && both["dead"][1].is_null(), "{both}");
         let drop = format!("POST {QUEUE}/dead/drop");
         let (status, refusal) = cluster.http(2, &drop, "", &json!({"where": [".age!=1 or 2"]})).await.unwrap();
         assert!(status == 400 && refusal.to_string().contains("at character 9"), "{refusal}");

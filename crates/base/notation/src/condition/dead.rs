@@ -103,6 +103,9 @@ impl DeadTest {
 
 fn interpret(comparison: Comparison<'_>) -> Result<Expression<DeadTest>, ConditionError> {
     use Operator::{AtLeast, AtMost, Contains, Equal, Greater, Lacks, Less, NotEqual};
+    if comparison.operator == Contains && comparison.text.is_empty() && comparison.quote.is_none() {
+        return Err(ConditionError::new(comparison.text_position, "there is nothing to compare with; add a text"));
+    }
     if let Some(test) = RecordTest::of(&comparison)? {
         return Ok(Expression::Test(DeadTest::Record(test)));
     }

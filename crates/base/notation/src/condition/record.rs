@@ -115,12 +115,23 @@ impl RecordTest {
                 "a value in JSON has double quotes of its own; write 'TEXT' without them, or '\"TEXT\"' with them";
             return Err(ConditionError::new(comparison.text_position, reason));
         }
+        // A list has no such field, so the negation would select every record.
+        if comparison.is_negated
+            && let Some(list) = comparison.name.strip_suffix(".length")
+            && list.starts_with('.')
+        {
+            let reason = format!(
+                "conditions cannot measure a list or a text; write {list}.0~'' for a list with an item, or \
+                 {list}.\"length\" for a field of this name"
+            );
+            return Err(ConditionError::new(comparison.name_position + list.chars().count(), reason));
+        }
         Ok(Some(Self { part, operand: Operand::of(comparison)? }))
     }
 
     /// Returns the key, if the test asks for exactly that.
     pub fn exact_key(&self) -> Option<&str> {
-        self.operand.exact_text().filter(|_| self.part == Part::Key)
+        if self.part == Part::Key { self.operand.exact_text() } else { None }
     }
 
     /// A record that lacks the part fails the test. For a field of a value that is not JSON, the result is unknown:

@@ -63,11 +63,14 @@ pub(super) struct Comparison<'a> {
     pub(super) text: String,
     pub(super) text_position: usize,
     pub(super) quote: Option<char>,
+    /// True within a `not`.
+    pub(super) is_negated: bool,
 }
 
 /// Parses a condition. `interpret` gives a meaning to each comparison, or refuses it.
 pub(super) fn parse<T>(text: &str, interpret: fn(Comparison<'_>) -> Result<Expression<T>>) -> Result<Expression<T>> {
-    let mut parser = Parser { whole: text, rest: text, interpret, comparisons: 0, depth: 0, open_groups: 0 };
+    let mut parser =
+        Parser { whole: text, rest: text, interpret, comparisons: 0, depth: 0, open_groups: 0, open_negations: 0 };
     let expression = parser.any()?;
     if !parser.rest.is_empty() {
         return Err(parser.error_at(parser.rest, "expected 'and', 'or', or the end of the condition"));
@@ -91,6 +94,7 @@ struct Parser<'a, T> {
     comparisons: usize,
     depth: usize,
     open_groups: usize,
+    open_negations: usize,
 }
 
 impl<'a, T> Parser<'a, T> {
@@ -137,7 +141,7 @@ impl<'a, T> Parser<'a, T> {
         }
         self.depth += 1;
         let factor = if self.take_keyword("not") {
-            Expression::Not(Box::new(self.factor()?))
+            self.negation()?
         } else if self.rest.starts_with('(') {
             self.group()?
         } else {
@@ -146,6 +150,13 @@ impl<'a, T> Parser<'a, T> {
         };
         self.depth -= 1;
         Ok(factor)
+    }
+
+    fn negation(&mut self) -> Result<Expression<T>> {
+        self.open_negations += 1;
+        let inner = self.factor()?;
+        self.open_negations -= 1;
+        Ok(Expression::Not(Box::new(inner)))
     }
 
     fn group(&mut self) -> Result<Expression<T>> {
@@ -181,7 +192,16 @@ impl<'a, T> Parser<'a, T> {
             }
             None => (self.bare_text(name, operator)?.to_owned(), None),
         };
-        Ok(Comparison { name, name_position: self.position_of(start), operator, text, text_position, quote })
+        let is_negated = self.open_negations > 0;
+        Ok(Comparison {
+            name,
+            name_position: self.position_of(start),
+            operator,
+            text,
+            text_position,
+            quote,
+            is_negated,
+        })
     }
 
     /// Takes a text without quotes.
@@ -194,8 +214,12 @@ impl<'a, T> Parser<'a, T> {
         // A slip in a negation selects every message, so only a single positive comparison may contain any sign.
         let is_strict = !is_alone || matches!(operator, Operator::NotEqual | Operator::Lacks);
         let is_prose = !is_strict && (operator == Operator::Contains || name == "pattern");
-        let strict_doubt = if is_strict { foreign_syntax(text) } else { None };
-        let missing = (text.is_empty() && !is_alone).then_some((0, "there is nothing to compare with; add a text"));
+        let strict_doubt = if is_strict { foreign_syntax(text).or_else(|| clause_of_sql(text)) } else { None };
+        // Every text contains the empty one, which is what an unset variable of a shell leaves. `.note~` is allowed,
+        // because it was the way to ask for a field before there were quotes.
+        let needs_text =
+            !is_alone || operator == Operator::Lacks || operator == Operator::Contains && !has_dotted_name(name);
+        let missing = (text.is_empty() && needs_text).then_some((0, "there is nothing to compare with; add a text"));
         if let Some((at, reason)) = doubt_about(text, is_prose).or(strict_doubt).or(missing) {
             return Err(self.error_at(start.split_at(at).1, format!("{reason}, or put the whole text in quotes")));
         }
@@ -262,13 +286,32 @@ fn has_dotted_name(text: &str) -> bool {
     text.starts_with('.') || text.starts_with("header.")
 }
 
+/// Returns whether the text of a search is meant as a condition on a record, even if it is not a valid one.
+pub fn is_meant_as_condition(text: &str) -> bool {
+    let start = first_comparison(text);
+    if has_dotted_name(start) {
+        return start.contains(['=', '<', '>', '~']);
+    }
+    let Some(name @ ("key" | "value")) = compared_word(start) else { return false };
+    // Logs and markup are full of texts such as `value="5"`.
+    let is_assignment = text.trim_start().strip_prefix(name).is_some_and(|rest| rest.trim_start().starts_with('='));
+    let is_connective = |word: &str| after_connective(word).is_some() || word.contains("&&") || word.contains("||");
+    !is_assignment || text.split_whitespace().any(is_connective)
+}
+
 /// Returns whether a text seems to begin with a condition. A misspelled name counts, so that it is refused.
-fn begins_with_condition(mut text: &str) -> bool {
+fn begins_with_condition(text: &str) -> bool {
+    let start = first_comparison(text);
+    has_dotted_name(start) || compared_word(start).is_some()
+}
+
+/// Skips the parentheses and each `not` at the start of a text.
+fn first_comparison(mut text: &str) -> &str {
     loop {
         text = text.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '(');
         match after_keyword(text, "not") {
             Some(rest) => text = rest,
-            None => return has_dotted_name(text) || compared_word(text).is_some(),
+            None => return text,
         }
     }
 }
@@ -294,6 +337,20 @@ fn foreign_syntax(text: &str) -> Option<(usize, &'static str)> {
     let is_enclosed = text.len() > 1 && text.starts_with('/') && text.ends_with('/') || text.starts_with("b'");
     let at = if is_enclosed { 0 } else { text.find([',', ';', '(', ')', '[', '|', '\\', '^', '%', '*'])? };
     Some((at, "conditions have no lists, patterns or functions; remove this sign"))
+}
+
+/// Returns the byte at which a bare text goes on with `limit 1` or `order by .total`.
+fn clause_of_sql(text: &str) -> Option<(usize, &'static str)> {
+    for (at, space) in text.match_indices(char::is_whitespace) {
+        let start = at + space.len();
+        let rest = text.split_at(start).1;
+        let is_limit = after_keyword(rest, "limit").is_some_and(|count| count.trim().parse::<u64>().is_ok());
+        let is_order = after_keyword(rest, "order by").is_some_and(|name| has_dotted_name(name.trim_start()));
+        if is_limit || is_order {
+            return Some((start, "conditions have no 'limit' or 'order by'; remove it"));
+        }
+    }
+    None
 }
 
 /// Returns the byte at which a bare text is probably a mistake, and how to correct that. Prose is a part of a message, in

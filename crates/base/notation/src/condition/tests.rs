@@ -157,6 +157,13 @@ fn what_is_ambiguous_or_no_condition_is_refused_with_its_position() {
         .a !~ paid ^or open
         not .a ~ ^%paid%
         not ^.a.lower() = paid
+        .s != paid ^limit 1
+        .a=1 and .s = paid ^ORDER BY .a
+        not .tags^.length > 0
+        not (.a=1 or .größen^.length > 0)
+        value~^
+        key ~^
+        .a!~^
         ^(.a=1
         .a=1 and .b!=2^)
         (.a=1)^)"#;
@@ -164,6 +171,21 @@ fn what_is_ambiguous_or_no_condition_is_refused_with_its_position() {
         let position = line.chars().position(|letter| letter == '^').unwrap() + 1;
         assert_eq!(line.replace('^', "").parse::<Condition>().map_err(|error| error.position), Err(position), "{line}");
     }
+}
+
+#[test]
+fn what_only_resembles_a_slip_keeps_its_meaning() {
+    let met = r#".error=rate limit 5
+        .error~rate limit 5
+        .error!=rate limit reached
+        .box.length>2
+        not .length>2 and .box.length>2
+        not .box."length">3
+        .tags.0~''
+        not .none.0~''
+        .note~
+        .note="#;
+    check(r#"{"error":"rate limit 5","box":{"length":3},"tags":[1],"none":[],"note":""}"#, met, "");
 }
 
 #[test]
@@ -204,6 +226,7 @@ fn a_dead_letter_is_selected_by_its_death_and_its_record() {
         assert!(holds(text, &death), "{text}");
     }
     assert!(!holds("reason!~file or offset>7 or offset<7 or partition!=2 or age>2m", &death));
+    assert_eq!(".status~".parse::<DeadCondition>().unwrap_err().position, 9);
     death.record = None;
     assert!(!holds("key=007 or not key=007", &death));
 }

@@ -24,9 +24,9 @@ pub(super) struct DeadOptions {
     max: Option<u32>,
     /// Only messages that died in the queue with this name.
     died_in: Option<String>,
-    /// A condition, such as `cause=rejected and .total>100`.
-    #[serde(rename = "where")]
-    condition: Option<String>,
+    /// A condition, such as `cause=rejected and .total>100`. If it is repeated, all must hold.
+    #[serde(default, rename = "where")]
+    conditions: Vec<String>,
     /// The `next` of the previous answer.
     cursor: Option<String>,
 }
@@ -132,10 +132,10 @@ pub(super) async fn list_dead(
     Query(options): Query<DeadOptions>,
 ) -> Result<Response> {
     let QueuePath { topic, group } = queue;
-    let DeadOptions { reason, key, partition, from, max, died_in, condition, cursor } = options;
+    let DeadOptions { reason, key, partition, from, max, died_in, conditions, cursor } = options;
     let filter = Some(v1::DeadFilter {
         start: from,
-        conditions: Vec::from_iter(condition),
+        conditions,
         died_in: died_in.unwrap_or_default(),
         ..filter(reason, key, partition)
     });

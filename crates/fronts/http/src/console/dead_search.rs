@@ -89,8 +89,11 @@ impl DeadSearch {
         time_limit: Duration,
     ) -> Result<FoundDead> {
         let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
-        let (deadline, mut from) = (client.clock().instant() + time_limit, parse_place(&self.cursor));
-        let (needle, mut found, mut found_bytes) = (Needle::new(&self.search)?, FoundDead::default(), 0);
+        let deadline = client.clock().instant() + time_limit;
+        let needle = Needle::new(&self.search)?;
+        let mut from = parse_place(&self.cursor);
+        let mut found = FoundDead::default();
+        let mut found_bytes = 0;
         loop {
             let listed = client
                 .list_dead(v1::ListDeadRequest { from, ..self.request(self.reasons.filter(), STEP, true) })

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use highwater_notation::condition::{Condition, RecordParts};
+use highwater_notation::condition::{Condition, RecordParts, is_meant_as_condition};
 use highwater_proto::v1;
 use highwater_service::queues::ids::has_id;
 use memchr::memmem::Finder;
@@ -26,13 +26,11 @@ fn lowercase(text: &str) -> String {
 }
 
 impl Needle {
-    /// Refuses a text that begins like a comparison of a field, but is no condition. It would silently find nothing.
+    /// Refuses a text that begins like a comparison, but is no condition. It would silently find nothing.
     pub(super) fn new(text: &str) -> Result<Self> {
-        let start = text.trim_start_matches(['(', ' ']);
-        let is_meant_as_condition = start.starts_with('.') && start.contains(['=', '<', '>', '~']);
         let condition = match text.trim().parse() {
             Ok(condition) => Some(condition),
-            Err(error) if is_meant_as_condition => {
+            Err(error) if is_meant_as_condition(text) => {
                 return Err(Problem::invalid(format!(
                     "the search is not a condition: {error}; to search for this text, write value~'TEXT'"
                 )));
@@ -82,6 +80,21 @@ impl Needle {
         match self.finder.needle().is_ascii() || bytes.is_ascii() {
             true => self.finder.find(&bytes.to_ascii_lowercase()).is_some(),
             false => self.finder.find(lowercase(&String::from_utf8_lossy(bytes)).as_bytes()).is_some(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_faulty_condition_does_not_become_a_search_for_its_text() {
+        for text in ["key=k0 or k1", "key!=a,b", "(key=a", "not .a=1 or 2", "header.a=1 or 2", "key=a && key=b"] {
+            assert!(Needle::new(text).is_err(), "{text}");
+        }
+        for text in ["key or value", "not found", "id=1 or 2", "value=\"5\"", "key=a, value=b", "header.png"] {
+            assert!(Needle::new(text).is_ok_and(|needle| needle.condition.is_none()), "{text}");
         }
     }
 }

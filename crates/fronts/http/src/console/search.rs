@@ -91,7 +91,9 @@ impl Search {
         count: usize,
         time_limit: Duration,
     ) -> Result<Found> {
-        let (mut readers, mut scanned_bytes) = (Vec::new(), 0);
+        let needle = Needle::new(&self.search)?;
+        let mut readers = Vec::new();
+        let mut scanned_bytes = 0;
         let (unread, is_held_back) = self.readers(client, count).await?;
         let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
         let deadline = client.clock().instant() + time_limit;
@@ -106,8 +108,8 @@ impl Search {
         }
         let mut turns: BinaryHeap<_> =
             readers.iter().zip(0..).filter_map(|(reader, place)| Some((reader.rank()?, place))).collect();
-        let (needle, mut found, mut found_bytes) =
-            (Needle::new(&self.search)?, Found { is_held_back, ..Found::default() }, 0);
+        let mut found = Found { is_held_back, ..Found::default() };
+        let mut found_bytes = 0;
         found.messages.extend(self.by_id(client).await);
         let by_id = found.messages.first().map(|(partition, record)| (*partition, record.offset));
         while found.messages.len() < count

@@ -27,26 +27,51 @@ pub(super) struct Filter {
     now: Timestamp,
 }
 
-/// Returns the conditions of a filter that has been checked.
-pub(in crate::queues) fn conditions_of(filter: &v1::DeadFilter) -> Vec<DeadCondition> {
-    parse_conditions(&filter.conditions).unwrap_or_default()
+/// The filter of a request, with its conditions parsed.
+pub(in crate::queues) struct Wanted {
+    pub(super) fields: v1::DeadFilter,
+    conditions: Arc<[DeadCondition]>,
+}
+
+impl Wanted {
+    pub(in crate::queues) fn parse(filter: Option<&v1::DeadFilter>) -> Result<Self> {
+        let fields = filter.cloned().unwrap_or_default();
+        let conditions = parse_conditions(&fields.conditions)?.into();
+        Ok(Self { fields, conditions })
+    }
+
+    /// Returns whether it selects by a partition or by offsets, which have a meaning in only one topic.
+    pub(super) fn names_place(&self) -> bool {
+        let is_of_place = |test: &DeadTest| matches!(test, DeadTest::Partition(_) | DeadTest::Offsets(_));
+        self.fields.partition.is_some()
+            || self.fields.start.or(self.fields.end).is_some()
+            || !self.fields.offsets.is_empty()
+            || self.conditions.iter().any(|condition| condition.requires(is_of_place))
+    }
+
+    /// Returns whether an expired message that matches was chosen on purpose.
+    pub(in crate::queues) fn chooses_expired(&self) -> bool {
+        let chooses = |test: &DeadTest| {
+            matches!(test, DeadTest::Cause(Cause::Expired) | DeadTest::Reason(_) | DeadTest::Offsets(_))
+        };
+        self.fields.cause() == v1::DeathCause::Expired
+            || !self.fields.reason.is_empty()
+            || self.fields.end.is_some()
+            || !self.fields.offsets.is_empty()
+            || self.conditions.iter().any(|condition| condition.requires(chooses))
+    }
 }
 
 impl Filter {
-    pub(super) fn of(
-        filter: Option<&v1::DeadFilter>,
-        queue: &str,
-        partition: PartitionId,
-        now: Timestamp,
-    ) -> Result<Self> {
-        let mut fields = filter.cloned().unwrap_or_default();
+    pub(super) fn of(wanted: &Wanted, queue: &str, partition: PartitionId, now: Timestamp) -> Result<Self> {
+        let mut fields = wanted.fields.clone();
         fields.offsets.sort_unstable();
         let offset = |offset: Option<i64>, default| offset.map_or(Ok(default), offset_of);
         let range =
             |start, end| Ok::<_, ApiError>(OffsetRange::new(offset(start, Offset::ZERO)?, offset(end, Offset::MAX)?));
         let listed = range(fields.offsets.first().copied(), fields.offsets.last().map(|last| last.saturating_add(1)))?;
         let range = range(fields.start, fields.end)?.intersection(listed);
-        let conditions = parse_conditions(&fields.conditions)?.into();
+        let conditions = Arc::clone(&wanted.conditions);
         Ok(Self { range, fields, conditions, queue: queue.to_owned(), partition, now })
     }
 

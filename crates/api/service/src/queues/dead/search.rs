@@ -8,7 +8,7 @@ use highwater_groups::queue::GroupId;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, Offset, OffsetRange};
 
-use super::filter::Filter;
+use super::filter::{Filter, Wanted};
 use crate::queues::Declared;
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::partitions::LedPartition;
@@ -44,12 +44,12 @@ impl LedPartition {
         &self,
         service: &Service,
         (topic, group): (&str, &GroupId),
-        filter: Option<&v1::DeadFilter>,
+        wanted: &Wanted,
         max: usize,
     ) -> Result<Found> {
         let declared = service.declared(topic, group.as_str());
         let name = declared.as_ref().map_or(group.as_str(), Declared::name);
-        let filter = Filter::of(filter, name, self.number, service.clock.now())?;
+        let filter = Filter::of(wanted, name, self.number, service.clock.now())?;
         let mut found = match filter.names_other_queue() {
             true => Found::default(),
             false => self.dead_here(group, filter.clone(), max).await?,
@@ -57,7 +57,8 @@ impl LedPartition {
         // The backlog of a queue for workers is not searched without a reason.
         let is_asked_for = filter.names_other_queue() || !filter.fields.offsets.is_empty();
         let image = service.router.image();
-        if let Some(declared) = declared.filter(|_| image.feature_level() >= FeatureLevel::SIXTEEN)
+        if image.feature_level() >= FeatureLevel::SIXTEEN
+            && let Some(declared) = declared
             && (is_asked_for || self.holds_dead_letters(service, group, &declared).await)
         {
             let waiting = self.dead_elsewhere(group, (&declared, &Targets::of(&image)), filter, max).await?;
@@ -83,7 +84,7 @@ impl LedPartition {
                     .collect::<Vec<_>>()
             });
             let mut some = look.await?;
-            let mut next = some.last().filter(|_| some.len() == part).map(|(last, _)| last.saturating_add(1));
+            let mut next = if some.len() == part { some.last().map(|(last, _)| last.saturating_add(1)) } else { None };
             let mut records = Vec::new();
             if filter.needs_records() {
                 let offsets: Vec<Offset> = some.iter().map(|(offset, _)| *offset).collect();
@@ -93,9 +94,9 @@ impl LedPartition {
                 next = offsets.get(searched).copied().or(next);
             }
             found.messages.extend(filter.select(some, records).await?);
-            match next.filter(|_| found.messages.len() <= max) {
-                Some(next) => filter.range = OffsetRange::new(next, filter.range.end),
-                None => return Ok(found.limited_to(max)),
+            match next {
+                Some(next) if found.messages.len() <= max => filter.range = OffsetRange::new(next, filter.range.end),
+                _ => return Ok(found.limited_to(max)),
             }
         }
     }
