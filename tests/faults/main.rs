@@ -5,6 +5,7 @@ mod can_stop;
 mod chaos;
 mod cluster;
 mod deferred_sync;
+mod full_filesystem;
 mod power_loss;
 mod queue_reports;
 mod recover;

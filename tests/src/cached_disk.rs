@@ -1,7 +1,7 @@
 //! A real filesystem on a device with a volatile write cache, whose power a test can cut. Only root can make one.
 //!
 //! ```text
-//!   data (ext4 or XFS) ─► loop device ─► file in `cache` (XFS) ─► loop device ─► file in memory
+//!   data ─► loop device ─► file in `cache` (XFS) ─► loop device ─► file in memory
 //! ```
 //!
 //! The page cache of `cache` is the volatile cache: a flush of the upper device syncs its file. The power fails when `cache`
@@ -28,7 +28,7 @@ pub struct CachedDisk {
 }
 
 impl CachedDisk {
-    /// Makes and mounts a filesystem of this type, `ext4` or `xfs`.
+    /// Makes and mounts a filesystem of this type, `ext4`, `xfs` or `btrfs`.
     ///
     /// # Errors
     /// If this user or this machine cannot do that.
@@ -62,6 +62,17 @@ impl CachedDisk {
         let file = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
         let counters = std::fs::read_to_string(file).expect("the counters of the device");
         counters.split_whitespace().nth(15).and_then(|count| count.parse().ok()).expect("the count of flushes")
+    }
+
+    /// Takes all free space, as another program might. Most of it is only allocated, which costs no memory.
+    ///
+    /// # Panics
+    /// If the commands cannot be run.
+    pub fn fill(&self) {
+        let allocate = "while fallocate -o $(stat -c %s data/other) -l $step data/other; do :; done";
+        let write = "! dd if=/dev/zero bs=4k >> data/rest";
+        let script = format!("touch data/other && for step in 128M 4M; do {allocate}; done && {write}");
+        self.run(&script).expect("the filesystem is filled");
     }
 
     /// Cuts the power: what the device has not flushed is lost, and every later request fails.

@@ -7,9 +7,13 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::FallocateFlags;
+use rustix::fs::{FallocateFlags, IFlags};
 
 use super::sync_filesystem::{EXT4, XFS};
+
+const BTRFS: i128 = 0x9123_683E;
+/// `FS_COMPR_FL` and `FS_NOCOMP_FL`, which only a file with copy-on-write can have.
+const COMPRESSION_FLAGS: IFlags = IFlags::from_bits_retain(0x404);
 
 /// Names the boot of the kernel, and the folder on its device: a copy of the folder has other pages.
 pub(super) fn page_cache_id(dir: &Path) -> io::Result<String> {
@@ -19,6 +23,21 @@ pub(super) fn page_cache_id(dir: &Path) -> io::Result<String> {
 
 pub(super) fn overwrites_in_place(file: &File) -> io::Result<bool> {
     Ok([EXT4, XFS].contains(&i128::from(rustix::fs::fstatfs(file)?.f_type)) && file.metadata()?.nlink() == 1)
+}
+
+/// Has Btrfs write an empty file in place from now on, like `chattr +C`. Otherwise only the first write to an allocated block
+/// is sure of its space, and most appends begin in the block of the previous one.
+pub(super) fn turn_off_copy_on_write(file: &File) -> io::Result<()> {
+    if i128::from(rustix::fs::fstatfs(file)?.f_type) != BTRFS {
+        return Ok(());
+    }
+    let inherited = rustix::fs::ioctl_getflags(file)?;
+    let flags = inherited.difference(COMPRESSION_FLAGS);
+    // Btrfs refuses to exchange them in one step.
+    if flags != inherited {
+        rustix::fs::ioctl_setflags(file, flags)?;
+    }
+    Ok(rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW)?)
 }
 
 pub(super) fn discard(file: &File, range: Range<u64>) -> io::Result<()> {

@@ -59,7 +59,11 @@ impl OsDisk {
     }
 
     fn open_file(&self, options: &OpenOptions, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(OsFile { is_direct: false, file: options.open(path)?, residency: Arc::clone(&self.residency) }))
+        Ok(self.wrap(options.open(path)?))
+    }
+
+    fn wrap(&self, file: File) -> Arc<dyn DiskFile> {
+        Arc::new(OsFile { is_direct: false, file, residency: Arc::clone(&self.residency) })
     }
 }
 
@@ -108,7 +112,13 @@ impl Disk for OsDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(OpenOptions::new().read(true).write(true).create_new(true).mode(FILE_MODE), path)
+        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(FILE_MODE).open(path)?;
+        #[cfg(target_os = "linux")]
+        if let Err(error) = super::linux::turn_off_copy_on_write(&file) {
+            // Some sandboxes refuse the call, and the file works as long as the disk has space.
+            tracing::debug!(file = %path.display(), %error, "cannot turn off copy-on-write");
+        }
+        Ok(self.wrap(file))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
