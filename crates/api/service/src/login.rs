@@ -230,8 +230,8 @@ impl Shared {
             },
             Proof::External(end) => *end,
         };
-        let [now, machine] = self.clock.candidates();
-        let now = if matches!(by, Proof::External(_)) { now.min(machine) } else { now };
+        let [now, other] = self.clock.candidates();
+        let now = if matches!(by, Proof::External(_)) { now.min(other) } else { now };
         end.map(|end| Duration::from_millis(end.ms_since(now)))
     }
 

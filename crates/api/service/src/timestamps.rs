@@ -18,12 +18,12 @@ pub(crate) struct Timed {
 
 /// Applies the topic's timestamp rules to a batch. Rejects the whole batch if a record is too far in the future or the
 /// past; the error names all such records.
-pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, [now, machine]: [Timestamp; 2]) -> Result<Timed> {
+pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, [now, other]: [Timestamp; 2]) -> Result<Timed> {
     if rules.kind == TimestampType::LogAppendTime {
         return Ok(Timed { batch: batch.stamped(now), stamped_at: Some(now) });
     }
-    // The producer's clock may agree with the node's time or with its system clock.
-    let accepted = *rules.accepted(now.min(machine)).start()..=*rules.accepted(now.max(machine)).end();
+    // The producer's clock may agree with either of the node's times.
+    let accepted = *rules.accepted(now.min(other)).start()..=*rules.accepted(now.max(other)).end();
     // The header contains only the latest timestamp; the earliest has to be searched in the records.
     if batch.header().max_timestamp > *accepted.end() || rules.behind_ms_max.is_some() {
         let within = accepted.clone();

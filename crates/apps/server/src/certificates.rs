@@ -20,7 +20,9 @@ pub(crate) fn load(config: &Config) -> Result<Tls, TlsError> {
 /// Lets certificates pass that are valid at the node's time, while that is not the system clock's.
 pub(crate) fn use_clock(tls: &Tls, clock: Clock) {
     // A restarted node needs its certificates before any other node can confirm its time.
-    tls.set_node_time(move || clock.error_ms().map(|_| clock.now()).or_else(|| clock.jump().map(|_| clock.own_time())));
+    tls.set_node_time(move || {
+        clock.error_ms().map(|_| clock.trusted()).or_else(|| clock.jump().map(|_| clock.own_time()))
+    });
 }
 
 /// Uses new certificates for new connections as soon as their files change, until `stop`. Open connections go on with

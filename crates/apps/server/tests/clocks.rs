@@ -92,7 +92,7 @@ impl Node {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_jump_ahead_expires_and_delivers_nothing_even_after_a_restart() {
+async fn a_jump_ahead_expires_nothing_even_after_a_restart() {
     let mut node = Node::new().await;
     let ordered = json!({"MessageBody": "once", "MessageGroupId": "g"});
     node.send("jobs", json!({"MessageBody": "now"})).await;
@@ -110,7 +110,8 @@ async fn a_jump_ahead_expires_and_delivers_nothing_even_after_a_restart() {
         }
         node.until_health_reports(&["30days ahead"]).await;
         node.send("jobs.fifo", ordered.clone()).await;
-        assert_eq!([node.visible("jobs").await, node.visible("jobs.fifo").await], [json!(["now"]), json!(["once"])]);
+        until("the delay has ended", async || node.visible("jobs").await.as_array().unwrap().len() == 2).await;
+        assert_eq!(node.visible("jobs.fifo").await, json!(["once"]));
         let mut client = node.amqp().await;
         client.consume("mail").await;
         assert_eq!(client.message().await, b"kept");
@@ -118,8 +119,39 @@ async fn a_jump_ahead_expires_and_delivers_nothing_even_after_a_restart() {
 
     node.step(-MONTH_MS);
     node.until_health_reports(&[]).await;
+    assert_eq!(node.clock.now(), node.clock.machine());
     node.clock.advance(Duration::from_secs(900));
     assert_eq!(node.visible("jobs").await.as_array().unwrap().len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_sleep_of_the_host_new_messages_are_on_time_and_old_ones_expire_an_hour_later() {
+    let node = Node::new().await;
+    node.http.post("/v1/topics", json!({"name": "jobs"})).await.is(201);
+    let send = async |query: &str| node.http.post(&format!("/v1/topics/jobs/messages?{query}"), 1).await.is(201);
+    let receive = async |wait: &str| {
+        let received = node.http.post("/v1/queues/jobs/g/receive", json!({"wait": wait})).await.is(200);
+        each(&received["messages"], "offset")
+    };
+    let until_due = async |count: u64| {
+        let is_reached = async || node.http.get("/v1/queues/jobs/g").await.is(200)["due"] == count;
+        until(&format!("{count} messages are due"), is_reached).await;
+    };
+    assert_eq!(receive("1ms").await, json!([]));
+    // One time to live ends during the sleep, and one a minute after it.
+    send("ttl=2h").await;
+    send("ttl=481m").await;
+
+    node.step(8 * HOUR_MS);
+    assert_eq!(node.clock.now(), node.clock.machine());
+    send(&format!("ttl=5m&deliver_at={}", node.clock.machine().as_ms())).await;
+    until_due(3).await;
+    node.clock.advance(Duration::from_mins(5));
+    until_due(2).await;
+    assert_eq!(receive("20s").await, json!([0]));
+    until_due(1).await;
+    node.clock.advance(Duration::from_mins(55));
+    until_due(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,7 +172,7 @@ async fn time_goes_on_when_a_clock_is_set_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_outlasts_a_jump_but_not_the_correction_of_the_clock_that_began_it() {
+async fn a_session_outlasts_a_corrected_jump_but_not_the_correction_of_the_clock_that_began_it() {
     let node = Node::new().await;
     users::create(node.fixture.server.address()).await;
     let cookie = |answer: highwater_tests::http::Answer| {
@@ -150,7 +182,7 @@ async fn a_session_outlasts_a_jump_but_not_the_correction_of_the_clock_that_bega
     let fields = format!("{}&user=allowed&password=allowed", form.replace("highwater_form", "token"));
     let browser = node.http.with("cookie", cookie(node.http.with("cookie", form).post("/console/login", fields).await));
     node.step(MONTH_MS);
-    browser.get("/v1/topics").await.is(200);
+    browser.get("/v1/topics").await.is(401);
     node.step(-2 * MONTH_MS);
     browser.get("/v1/topics").await.is(200);
     node.clock.advance(Duration::from_secs(60));

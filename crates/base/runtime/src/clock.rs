@@ -17,7 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub use self::node_time::Jump;
+pub use self::node_time::{Jump, Times};
 use self::node_time::{NodeTime, Reading, STEP_MS_MAX};
 
 /// The value of `decided_at` that no clock shows.
@@ -32,6 +32,7 @@ struct Inner {
     source: Source,
     time: Mutex<NodeTime>,
     /// The last time of the node, and the system time at which it was decided. They spare most calls the lock.
+    /// Only a trusted time is kept here.
     decided: AtomicI64,
     decided_at: AtomicI64,
 }
@@ -102,24 +103,39 @@ impl Clock {
         Self(Arc::new(Inner { source, time, decided: AtomicI64::new(0), decided_at: AtomicI64::new(UNDECIDED) }))
     }
 
-    /// Returns the node's time: that of the system clock, unless that has just jumped or the other nodes disagree.
+    /// Returns the node's time: that of the system clock, unless that has just jumped or the other nodes disagree. A
+    /// single node follows a jump ahead at once, so use [`Clock::trusted`] to delete by age.
     pub fn now(&self) -> Timestamp {
+        self.times().now
+    }
+
+    /// Returns the node's time without a jump ahead that may still be corrected.
+    pub fn trusted(&self) -> Timestamp {
+        self.times().trusted
+    }
+
+    /// Returns both times at one moment.
+    pub fn times(&self) -> Times {
         let Inner { source, decided, decided_at, .. } = &*self.0;
         if decided_at.load(Ordering::Acquire) == source.system_ms() {
-            return Timestamp::from_ms(decided.load(Ordering::Relaxed));
+            return Times::agreed(Timestamp::from_ms(decided.load(Ordering::Relaxed)));
         }
         self.with(|time, now| {
-            let time = time.time(now);
-            decided.store(time.as_ms(), Ordering::Relaxed);
-            decided_at.store(now.system, Ordering::Release);
-            time
+            let times = time.times(now);
+            if times.jumped_to.is_none() {
+                decided.store(times.now.as_ms(), Ordering::Relaxed);
+                decided_at.store(now.system, Ordering::Release);
+            }
+            times
         })
     }
 
-    /// Returns the node's time and that of the system clock. When they differ, either may be the right one, so a date
-    /// from another machine is accepted if it fits one of them.
+    /// Returns the node's time, and the other one that may be right: that of the system clock, or that without a jump
+    /// which the node follows. A date from another machine is accepted if it fits one of them.
     pub fn candidates(&self) -> [Timestamp; 2] {
-        [self.now(), self.machine()]
+        let times = self.times();
+        let other = if times.jumped_to.is_some() { times.trusted } else { self.machine() };
+        [times.now, other]
     }
 
     /// Returns the time of the system clock, right or wrong.
@@ -127,10 +143,10 @@ impl Clock {
         Timestamp::from_ms(self.0.source.system_ms())
     }
 
-    /// Returns how far the system clock is ahead of the node's time in milliseconds, or behind it if negative. `None` if
+    /// Returns how far the system clock is ahead of the trusted time in milliseconds, or behind it if negative. `None` if
     /// they agree, and until [`Clock::confirm`].
     pub fn error_ms(&self) -> Option<i64> {
-        let error_ms = self.with(|time, now| time.is_confirmed().then(|| now.system - time.time(now).as_ms()));
+        let error_ms = self.with(|time, now| time.is_confirmed().then(|| now.system - time.trusted(now).as_ms()));
         error_ms.filter(|ms| ms.unsigned_abs() > STEP_MS_MAX)
     }
 
@@ -148,6 +164,11 @@ impl Clock {
     /// Ends the doubt of [`Clock::resume`]: another node has answered, or none is needed.
     pub fn confirm(&self) {
         self.with(|time, _| time.confirm());
+    }
+
+    /// Does the same for a cluster of one, which follows a jump ahead at once until another node answers.
+    pub fn begin_alone(&self) {
+        self.with(|time, _| time.begin_alone());
     }
 
     /// Returns the time without regard to the other nodes, which is what they are told.

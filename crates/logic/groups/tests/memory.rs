@@ -57,6 +57,7 @@ fn context(nonce: u128) -> Context<'static> {
     Context {
         now: Moment::default(),
         wall: Timestamp::from_ms(1_700_000_000_000),
+        trusted: Timestamp::from_ms(1_700_000_000_000),
         nonce,
         partitions: &|_| 0,
         topic_id: &|_| None,

@@ -116,6 +116,7 @@ impl World {
                         key: (key > 0).then(|| KeyHash::new(key)),
                         priority: Priority::new(priority),
                         tenant: Tenant::new(tenant),
+                        timestamp: after(0),
                         deliver_at: in_ms.map(after),
                         expires_at: ttl_ms.map(after),
                     });

@@ -44,8 +44,9 @@ pub(crate) async fn answer(
     call: &StreamCall,
 ) -> Result<StreamReply> {
     let leader = Leader { service, replica, queue };
-    if expiry::is_due(&replica.handle.notes(), service.clock.now()) {
-        Box::pin(expiry::delete(service, replica)).await?;
+    let now = service.clock.times().for_expiry(replica.topic.created_at);
+    if expiry::is_due(&replica.handle.notes(), now) {
+        Box::pin(expiry::delete(service, replica, now)).await?;
     }
     if call.only_reads() {
         queue.confirm_leader().await?;

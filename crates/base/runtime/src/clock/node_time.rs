@@ -1,11 +1,11 @@
 //! The rule for the time of a node: its system clock, except where that is probably wrong (`docs/adr/160`).
 //!
-//! Why: a clock that jumps makes every record old and every delayed message due at once, and neither is undone when the
-//! clock is corrected.
+//! Why: a clock that jumps makes every record old at once, and no deletion is undone when the clock is corrected.
 //!
 //! Owns: the decision, based on the system clock, the machine's uptime, the other nodes and the previous run.
 //! - A step of the system clock is ignored for a while, in which the time continues with the uptime.
 //! - The time stays within [`SPREAD_MS`] of the median of the nodes.
+//! - A single node ignores a step ahead only to delete: that is how a virtual machine wakes up after its host has slept.
 //!
 //! Never: reads a clock. Clocks are kept as offsets from the uptime, which stay the same while a clock runs evenly.
 
@@ -46,13 +46,35 @@ impl Reading {
     }
 }
 
-/// A step ahead of the system clock that the node ignores.
+/// A step ahead of the system clock that the node does not trust yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Jump {
     /// The time that the system clock showed after the step.
     pub to: Timestamp,
     /// The length of the step, in milliseconds.
     pub by_ms: u64,
+}
+
+/// The times of a node at one moment. They differ only on a single node, after a step ahead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Times {
+    /// The time for new dates and for delivery.
+    pub now: Timestamp,
+    /// The time without the step, for deletion.
+    pub trusted: Timestamp,
+    /// The time after the step that `now` includes and `trusted` does not.
+    pub jumped_to: Option<Timestamp>,
+}
+
+impl Times {
+    pub(super) const fn agreed(now: Timestamp) -> Self {
+        Self { now, trusted: now, jumped_to: None }
+    }
+
+    /// Returns the time by which something expires. A step has not aged what was created after it.
+    pub fn for_expiry(self, created_at: Timestamp) -> Timestamp {
+        if self.jumped_to.is_some_and(|to| created_at >= to) { self.now } else { self.trusted }
+    }
 }
 
 /// The offset of a clock, and the uptime at which it was noted.
@@ -74,7 +96,10 @@ pub(super) struct NodeTime {
     unconfirmed: Option<i64>,
     /// The `own` of the other nodes. That of a node that is down still counts, because the uptime runs evenly.
     others: BTreeMap<NodeId, i64>,
-    latest: Timestamp,
+    /// Whether the node has started as a cluster of one. Not having heard of others does not show that.
+    began_alone: bool,
+    latest_trusted: Timestamp,
+    latest_now: Timestamp,
 }
 
 /// Returns the time for which a step is ignored. One back deletes nothing, and is most often a correction.
@@ -86,10 +111,24 @@ const fn agree(one: i64, other: i64) -> bool {
     one.abs_diff(other) <= STEP_MS_MAX
 }
 
+/// Returns the time that follows `latest`, which stands still instead of making a small step back.
+fn after(latest: Timestamp, time: Timestamp) -> Timestamp {
+    if agree(time.as_ms(), latest.as_ms()) { time.max(latest) } else { time }
+}
+
 impl NodeTime {
     pub(super) fn new(now: Reading) -> Self {
-        let (own, latest) = (now.offset(), Timestamp::from_ms(now.system));
-        Self { own, ignored: None, former: None, unconfirmed: None, others: BTreeMap::new(), latest }
+        let time = Timestamp::from_ms(now.system);
+        Self {
+            own: now.offset(),
+            ignored: None,
+            former: None,
+            unconfirmed: None,
+            others: BTreeMap::new(),
+            began_alone: false,
+            latest_trusted: time,
+            latest_now: time,
+        }
     }
 
     /// Continues after a run that ended at `last`, and was ignoring `jump`. The time continues at `last` until
@@ -116,6 +155,11 @@ impl NodeTime {
         self.unconfirmed = None;
     }
 
+    pub(super) const fn begin_alone(&mut self) {
+        self.confirm();
+        self.began_alone = true;
+    }
+
     pub(super) const fn is_confirmed(&self) -> bool {
         self.unconfirmed.is_none()
     }
@@ -133,17 +177,27 @@ impl NodeTime {
         self.others.retain(|node, _| keeps(*node));
     }
 
-    pub(super) fn time(&mut self, now: Reading) -> Timestamp {
+    pub(super) fn times(&mut self, now: Reading) -> Times {
+        let trusted = self.trusted(now);
+        let is_alone = self.began_alone && self.others.is_empty();
+        let jump = if is_alone { self.jump(now) } else { None };
+        let time = if jump.is_some() { Timestamp::from_ms(now.system) } else { trusted };
+        self.latest_now = after(self.latest_now, time);
+        match jump {
+            Some(Jump { to, .. }) => Times { now: self.latest_now, trusted, jumped_to: Some(to) },
+            None => Times::agreed(self.latest_now),
+        }
+    }
+
+    pub(super) fn trusted(&mut self, now: Reading) -> Timestamp {
         self.follow(now);
         let mut offsets: Vec<i64> = self.others.values().copied().chain([self.own]).collect();
         // Of two in the middle the earlier one, because that deletes nothing.
         let median = *offsets.select_nth_unstable(self.others.len() / 2).1;
         let offset = self.own.clamp(median.saturating_sub(SPREAD_MS), median.saturating_add(SPREAD_MS));
         let time = now.time_at(self.unconfirmed.map_or(offset, |last| last.min(offset)));
-        if time > self.latest || !agree(time.as_ms(), self.latest.as_ms()) {
-            self.latest = time;
-        }
-        self.latest
+        self.latest_trusted = after(self.latest_trusted, time);
+        self.latest_trusted
     }
 
     /// Returns the time without regard to the other nodes, which is what they are told.

@@ -187,9 +187,11 @@ impl ConsumerGroups {
         let partitions = |topic: TopicId| image.topic_by_id(topic).map_or(0, |topic| topic.partition_count());
         let topic_id =
             |name: &str| Some(image.topic(&TopicName::new(name).ok()?).filter(|topic| !topic.is_internal())?.id);
+        let times = self.time.clock.times();
         f(&Context {
             now: self.time.moment(),
-            wall: self.time.clock.now(),
+            wall: times.now,
+            trusted: times.trusted,
             nonce: self.time.clock.unique_id().as_u128(),
             partitions: &partitions,
             topic_id: &topic_id,

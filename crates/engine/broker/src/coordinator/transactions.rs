@@ -83,7 +83,7 @@ impl Decider for TransactionalIds {
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         let id = request.id.clone();
         let known = state.statuses.all().get(&id).map(Arc::as_ref);
-        let Decision { status, answer } = state.statuses.decide(&id, &request.command, self.clock.now());
+        let Decision { status, answer } = state.statuses.decide(&id, &request.command, self.clock.trusted());
         let waits = answer == Err(TransactionError::Concurrent);
         // An answer that depends on a record in flight follows a copy of that record.
         let is_in_flight = || self.image.lock().transactional_ids().get(&id).map(Arc::as_ref) != known;
@@ -107,7 +107,7 @@ impl Decider for TransactionalIds {
     }
 
     fn tick(&mut self, state: &mut State, batch: &mut Batch<Self>) {
-        let (instant, now) = (self.clock.instant(), self.clock.now());
+        let (instant, now) = (self.clock.instant(), self.clock.trusted());
         state.next_tick = instant + TICK;
         for (_, request) in state.waiting.extract_if(.., |(since, _)| *since + TICK <= instant) {
             let refused = Decided { answer: Err(TransactionError::Concurrent), is_committed: false };

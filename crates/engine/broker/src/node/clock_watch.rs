@@ -1,4 +1,4 @@
-//! Watches the system clock: reports when the node does not use it, and keeps a jump over a restart.
+//! Watches the system clock: reports when the node does not trust it, and keeps a jump over a restart.
 //!
 //! Never: decides the time; [`Clock`] does.
 
@@ -86,10 +86,12 @@ impl ClockWatch {
 
     fn report(&mut self) {
         let error_ms = self.clock.error_ms();
+        let is_followed = self.clock.times().jumped_to.is_some();
+        let describe = |ms| describe(ms, is_followed);
         let was_wrong = std::mem::replace(&mut self.is_wrong, error_ms.is_some());
         match error_ms {
             None if !was_wrong => return,
-            None => tracing::info!("the node's time agrees with the system clock again"),
+            None => tracing::info!("the node trusts the system clock again"),
             Some(ms) if !was_wrong => tracing::warn!("{}; correct the clock if it is wrong", describe(ms)),
             Some(_) => {}
         }
@@ -97,8 +99,14 @@ impl ClockWatch {
     }
 }
 
-fn describe(error_ms: i64) -> String {
+fn describe(error_ms: i64, is_followed: bool) -> String {
     let distance = humantime::format_duration(Duration::from_secs(error_ms.unsigned_abs().saturating_add(500) / 1_000));
+    if is_followed {
+        return format!(
+            "the system clock has jumped {distance} ahead, as after a sleep of its host: timestamps and delivery follow \
+             it, but deletion by age does not yet"
+        );
+    }
     let direction = if error_ms > 0 { "ahead of" } else { "behind" };
     format!(
         "the system clock is {distance} {direction} the time that the node uses, because it has jumped or disagrees with \

@@ -92,7 +92,7 @@ impl Freshness {
         peers: &Peers,
         failures: &Failures,
     ) -> Result<Self, StartError> {
-        let (on, nonce, now) = (Arc::clone(data), clock.unique_id().into_bytes(), clock.now());
+        let (on, nonce, now) = (Arc::clone(data), clock.unique_id().into_bytes(), clock.trusted());
         let file = on_disk(move || Ok(on.begin_start(nonce, now)?)).await?;
         let (clock, peers, failures) = (clock.clone(), peers.clone(), failures.clone());
         let (voting, compared) = (Voting::not_yet(), watch::Sender::default());
@@ -120,7 +120,7 @@ impl Freshness {
 
     /// Allows the node to vote at once, because it has no peers.
     pub(super) fn allow_alone(&self) {
-        self.0.clock.confirm();
+        self.0.clock.begin_alone();
         self.0.voting.allow();
     }
 
@@ -227,7 +227,9 @@ impl Inner {
 
     /// Raises the mark of this node, and makes the received marks durable.
     async fn write(self: &Arc<Self>) -> Result<(), FileError> {
-        let (inner, now) = (Arc::clone(self), self.clock.now());
+        let inner = Arc::clone(self);
+        // The next start trusts this time.
+        let now = self.clock.trusted();
         // The work is lost only when the process ends.
         blocking(move || inner.file.beat(now)).await.unwrap_or(Ok(()))
     }

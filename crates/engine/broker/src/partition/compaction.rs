@@ -137,7 +137,7 @@ impl PartitionHandle {
 
     /// Runs a pass if one is due, and returns whether it did. Every replica is compacted below `everywhere_below`.
     pub(crate) async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) -> Result<bool, LogError> {
-        let now = self.clock.now();
+        let now = self.clock.trusted();
         self.compaction.lock().advance_time(&policy, now);
         let progress @ Progress { resets, .. } = self.compaction.lock().clone();
         if !self.reader.log.damaged_segments().is_empty() {

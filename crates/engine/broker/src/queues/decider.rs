@@ -26,7 +26,7 @@ use super::handover::HandoverRequest;
 use super::headers::ScannedGroup;
 use super::retained::scan_retained;
 use super::scan::{Purpose, Scanned, scan};
-use crate::clock::Clock;
+use crate::clock::{Clock, Times};
 use crate::decisions::{Batch, Decider, DecisionTask, Limits, Refusable, Refusal, ReplySender, SharedImage, TaskClock};
 use crate::partition::{Reader, Space, Writes};
 
@@ -469,7 +469,8 @@ impl QueueGroups {
     }
 
     pub(super) fn context(&self) -> Context {
-        Context { now: self.time.moment(), wall: self.time.clock.now(), log_end: self.reader.last_stable() }
+        let Times { now: wall, trusted, jumped_to } = self.time.clock.times();
+        Context { now: self.time.moment(), wall, trusted, jumped_to, log_end: self.reader.last_stable() }
     }
 
     /// Returns the context of one queue, whose log may end beyond the last stable offset.

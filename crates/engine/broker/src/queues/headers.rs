@@ -16,7 +16,8 @@ use highwater_types::{Offset, Timestamp, TopicName};
 /// Extracts what a queue needs to know about a record.
 pub fn message_of(record: &Record) -> Message {
     let key = record.key.as_deref().map(|key| KeyHash::new(hash(key)));
-    let mut message = Message { key, priority: priority_of(record), ..Message::plain(record.offset) };
+    let mut message =
+        Message { key, timestamp: record.timestamp, priority: priority_of(record), ..Message::plain(record.offset) };
     for header in &record.headers {
         let Some(value) = header.value.as_deref() else { continue };
         let text = std::str::from_utf8(value).map(str::trim).unwrap_or_default();

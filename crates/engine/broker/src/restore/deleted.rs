@@ -73,7 +73,7 @@ impl DeletedTopics {
     pub(super) async fn remove_expired(&self, bucket: &Bucket, stored: &MetadataImage) -> Result<()> {
         let submit = |topic, command| self.controller.submit_here(Command::Remains { topic, command });
         for (place, (remains, kept_until)) in self.list().into_iter().enumerate() {
-            if kept_until <= self.clock.now() || place >= KEPT_MAX {
+            if kept_until <= self.clock.trusted() || place >= KEPT_MAX {
                 submit(remains.topic.id, RemainsCommand::Expire).await?;
             }
         }

@@ -17,7 +17,8 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
     let (states, producers) = (call.body.array(Reader::text)?, call.body.array(Reader::i64)?);
     let age_ms_min = if call.version >= 1 { call.body.i64()? } else { -1 };
     call.body.tags()?;
-    let (mut found, now_ms) = (context.client.list_coordinated_transactions(), context.client.clock().now().as_ms());
+    let mut found = context.client.list_coordinated_transactions();
+    let now_ms = context.client.clock().trusted().as_ms();
     found.retain(|one| {
         (states.is_empty() || states.contains(&one.state))
             && (producers.is_empty() || producers.contains(&one.producer_id))

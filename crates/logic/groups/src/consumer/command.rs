@@ -27,8 +27,10 @@ pub use error::{
 pub struct Context<'a> {
     /// The current time on a monotonic clock, for deadlines.
     pub now: Moment,
-    /// The current wall-clock time, for display and for the retention of offsets.
+    /// The current wall-clock time, for the dates of commits and rebalances.
     pub wall: Timestamp,
+    /// The same without a jump ahead that may still be corrected, for the retention of offsets.
+    pub trusted: Timestamp,
     /// 128 random bits that are used for this command only. The id of a new member includes them.
     pub nonce: u128,
     /// Returns the number of partitions of a topic; 0 when the topic does not exist.

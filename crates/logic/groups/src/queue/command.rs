@@ -27,6 +27,10 @@ pub struct Context {
     pub now: Moment,
     /// The current wall-clock time, for `deliver-at`, time to live and journals.
     pub wall: Timestamp,
+    /// The same without a jump ahead that may still be corrected. Results, and messages from before the jump, expire by it.
+    pub trusted: Timestamp,
+    /// The wall-clock time after that jump, if there is one.
+    pub jumped_to: Option<Timestamp>,
     /// The first offset that is not committed yet.
     pub log_end: Offset,
 }

@@ -98,6 +98,8 @@ pub struct LeaseTable {
     round: Option<Timestamp>,
     /// The ends of the times to live of messages that no worker has.
     expiries: BTreeSet<(Timestamp, Offset)>,
+    /// The time after the last jump of the wall clock, and the first message that was sent since.
+    first_after_jump: Option<(Timestamp, Offset)>,
     workers: Workers,
     assignments: assignments::Assignments,
     attempts: FailedAttempts,
@@ -141,6 +143,7 @@ impl LeaseTable {
             delays: delay_index::DelayIndex::default(),
             round: None,
             expiries: BTreeSet::new(),
+            first_after_jump: None,
             workers: Workers::default(),
             assignments: assignments::Assignments::default(),
             attempts: FailedAttempts::new(queue),

@@ -18,6 +18,8 @@ pub struct Message {
     pub priority: Priority,
     /// The tenant that it belongs to.
     pub tenant: Tenant,
+    /// The timestamp of its record.
+    pub timestamp: Timestamp,
     /// The earliest delivery time.
     pub deliver_at: Option<Timestamp>,
     /// The end of its time to live.
@@ -32,6 +34,7 @@ impl Message {
             key: None,
             priority: Priority::DEFAULT,
             tenant: Tenant::default(),
+            timestamp: Timestamp::default(),
             deliver_at: None,
             expires_at: None,
         }

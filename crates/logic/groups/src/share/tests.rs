@@ -46,6 +46,7 @@ impl Coordinator {
         let context = Context {
             now: self.now,
             wall: Timestamp::from_ms(0),
+            trusted: Timestamp::from_ms(0),
             nonce: 0,
             partitions: &|_| count,
             topic_id: &|name| (name == "t" && count > 0).then_some(TOPIC),

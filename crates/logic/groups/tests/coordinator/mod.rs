@@ -34,7 +34,14 @@ impl Coordinator {
         let (wall, now) = (self.wall(), Moment::new(self.now_ms));
         let partitions = |topic| self.topics.get(&topic).copied().unwrap_or(0);
         let topic_id = |name: &str| Some(crate::script::parse::topic(name)).filter(|topic| partitions(*topic) > 0);
-        let context = Context { now, wall, nonce: self.tickets.into(), partitions: &partitions, topic_id: &topic_id };
+        let context = Context {
+            now,
+            wall,
+            trusted: wall,
+            nonce: self.tickets.into(),
+            partitions: &partitions,
+            topic_id: &topic_id,
+        };
         let sessions = self.sessions.get_or_insert_with(|| Sessions::new(self.config, &self.image, &context));
         run(sessions, &self.image, &context)
     }

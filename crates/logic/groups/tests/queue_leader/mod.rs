@@ -47,7 +47,7 @@ impl Leader {
 
     pub(crate) fn context(&self) -> Context {
         let (now, wall) = (Moment::new(self.now_ms), Timestamp::from_ms(self.wall_ms));
-        Context { now, wall, log_end: offset(self.log_end) }
+        Context { now, wall, trusted: wall, jumped_to: None, log_end: offset(self.log_end) }
     }
 
     pub(crate) fn queue(&self) -> &Queue {

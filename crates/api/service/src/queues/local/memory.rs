@@ -13,7 +13,7 @@ use highwater_groups::queue::{
 };
 use highwater_routing::message::Message;
 use highwater_runtime::admission::BytePermit;
-use highwater_runtime::clock::Clock;
+use highwater_runtime::clock::{Clock, Times};
 use highwater_types::{Offset, Timestamp};
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -52,7 +52,8 @@ impl MemoryQueue {
     pub(crate) fn create(clock: &Clock, name: &str, config: QueueConfig) -> Result<(Self, LocalQueue)> {
         let (group, worker, mut image) = (GroupId::new(name)?, WorkerId::new(name)?, QueuesImage::default());
         image.replay(&QueueRecord::create(group.clone(), config, Offset::ZERO)?);
-        let context = Context { now: Moment::new(0), wall: clock.now(), log_end: Offset::ZERO };
+        let Times { now: wall, trusted, jumped_to } = clock.times();
+        let context = Context { now: Moment::new(0), wall, trusted, jumped_to, log_end: Offset::ZERO };
         let memory = Self(Arc::new(Mutex::new(Memory {
             clock: clock.clone(),
             group: group.clone(),
@@ -152,6 +153,8 @@ impl Memory {
 
     fn context(&self) -> Context {
         let elapsed = self.clock.instant().duration_since(self.started).as_millis();
-        Context { now: Moment::new(u64::try_from(elapsed).unwrap_or(0)), wall: self.clock.now(), log_end: self.end }
+        let now = Moment::new(u64::try_from(elapsed).unwrap_or(0));
+        let Times { now: wall, trusted, jumped_to } = self.clock.times();
+        Context { now, wall, trusted, jumped_to, log_end: self.end }
     }
 }

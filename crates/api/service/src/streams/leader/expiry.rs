@@ -36,9 +36,9 @@ pub(super) fn is_due(notes: &Notes, now: Timestamp) -> bool {
 }
 
 /// Deletes a topic that is due, and then fails as for an unknown one. Succeeds if it turns out not to be due.
-pub(super) async fn delete(service: &Service, replica: &LocalReplica) -> Result<()> {
+pub(super) async fn delete(service: &Service, replica: &LocalReplica, now: Timestamp) -> Result<()> {
     let notes = replica.handle.notes();
-    if !is_due(&notes, service.clock.now()) {
+    if !is_due(&notes, now) {
         return Ok(());
     }
     let expected = vec![note_of(time_in(&notes))];
@@ -74,7 +74,11 @@ impl Leader<'_> {
             Ok(Plan { rests_on, notes, reply: StreamReply::counted(is_set), needs_room: false })
         };
         let reply = self.change_notes(&plan).await?;
-        match delete(self.service, self.replica).await {
+        let times = self.service.clock.times();
+        // A client that sets a time in the past asks for the deletion, whether or not the clock has jumped.
+        let is_set = time_in(&self.replica.handle.notes()) == at;
+        let now = if is_set { times.now } else { times.trusted };
+        match delete(self.service, self.replica, now).await {
             Err(error) if error.code != ErrorCode::UnknownTopic => {
                 tracing::debug!(%error, "an expired stream is deleted later")
             }
@@ -95,7 +99,7 @@ impl Leader<'_> {
             let expected =
                 rests_on.into_iter().map(|key| (key.clone(), now.get(&key).cloned())).chain([(DOOMED, None)]);
             match self.replica.handle.write_notes(expected.collect(), notes, needs_room).await? {
-                Amended::Outdated => delete(self.service, self.replica).await?,
+                Amended::Outdated => delete(self.service, self.replica, self.service.clock.trusted()).await?,
                 Amended::Full => {
                     let mib = highwater_groups::queue::limits::NOTES_BYTES_MAX >> 20;
                     return Err(ApiError::invalid(format!(

@@ -17,7 +17,7 @@ fn time_of(reading: Reading) -> Timestamp {
 
 /// Returns how far the node's time is ahead of the right one.
 fn error_ms(node: &mut NodeTime, minutes: i64, ahead_ms: i64) -> i64 {
-    node.time(at(minutes, ahead_ms)).as_ms() - at(minutes, 0).system
+    node.times(at(minutes, ahead_ms)).now.as_ms() - at(minutes, 0).system
 }
 
 /// Lets a node hear others, whose clocks are ahead by `theirs`.
@@ -36,6 +36,41 @@ fn a_step_is_followed_only_after_it_has_lasted() {
         assert_eq!(error_ms(&mut node, minutes, step_ms), 0, "{step_ms}");
         assert_eq!(error_ms(&mut node, minutes + 1, step_ms), step_ms);
     }
+}
+
+fn single_node() -> NodeTime {
+    let mut node = NodeTime::new(at(0, 0));
+    node.begin_alone();
+    node
+}
+
+#[test]
+fn a_single_node_follows_a_step_ahead_at_once_and_deletes_by_it_after_an_hour() {
+    let mut node = single_node();
+    let woke_at = time_of(at(1, DAY_MS));
+    for minutes in [1, 60] {
+        let times = node.times(at(minutes, DAY_MS));
+        assert_eq!(times.now, time_of(at(minutes, DAY_MS)));
+        assert_eq!(times.for_expiry(woke_at), times.now);
+        assert_eq!(times.for_expiry(time_of(at(0, 0))), time_of(at(minutes, 0)));
+    }
+    assert_eq!(node.times(at(61, DAY_MS)), Times::agreed(time_of(at(61, DAY_MS))));
+}
+
+#[test]
+fn a_single_node_follows_the_correction_of_a_step_at_once_but_no_other_step_back() {
+    let mut node = single_node();
+    assert_eq!(error_ms(&mut node, 1, DAY_MS), DAY_MS);
+    assert_eq!(node.times(at(2, 0)), Times::agreed(time_of(at(2, 0))));
+    assert_eq!(node.times(at(3, DAY_MS)).trusted, time_of(at(3, 0)), "a repeated step is no more credible");
+    assert_eq!(error_ms(&mut node, 4, -DAY_MS), 0);
+}
+
+#[test]
+fn a_node_that_another_has_joined_ignores_a_step_ahead() {
+    let mut node = single_node();
+    hear(&mut node, at(0, 0), &[0]);
+    assert_eq!(error_ms(&mut node, 1, DAY_MS), 0);
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl NodeProblem {
     pub(crate) const CLOCK_WRONG: Self = Self {
         kind: "clock-wrong",
         severity: Severity::Warning,
-        advice: "compare the clocks of all nodes, and correct the wrong ones; a node follows a jump after a minute, or after \
+        advice: "compare the clocks of all nodes, and correct the wrong ones; a node trusts a jump after a minute, or after \
                  an hour if it leads more than five minutes ahead (docs/concepts/guarantees.md)",
     };
     pub(crate) const DISK_SHARE: Self = Self {

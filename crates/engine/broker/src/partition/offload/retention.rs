@@ -48,7 +48,7 @@ impl PartitionHandle {
         let by_upload =
             uploaded.filter(|_| trusts_uploads).and_then(|end| self.local_boundary(settings, end.min(committed)));
         let deleted_below = self.reader.deleted_below.get().min(committed);
-        let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.now(), deleted_below);
+        let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), deleted_below);
         by_upload.into_iter().chain(by_deletion).max_by_key(|boundary| boundary.id)
     }
 
@@ -59,7 +59,7 @@ impl PartitionHandle {
             Ok(()) => RetentionPolicy { age_ms_max: tiering.local_ms, bytes_max: tiering.local_bytes },
             Err(_) => KEEP_NOTHING,
         };
-        self.reader.log.retention_boundary(&policy, self.clock.now(), below)
+        self.reader.log.retention_boundary(&policy, self.clock.trusted(), below)
     }
 }
 
@@ -88,7 +88,7 @@ impl Round<'_> {
 
     /// Applies the topic's retention to the objects and then to the segments behind them, counting each record once.
     async fn end_of_retention(&self) -> Result<Option<Offset>> {
-        let (reader, now) = (&self.handle.reader, self.handle.clock.now());
+        let (reader, now) = (&self.handle.reader, self.handle.clock.trusted());
         let (start, committed) = (reader.log_start(), *reader.committed.borrow());
         let as_segment = |span: &Span| SealedSegment {
             bytes: span.bytes,

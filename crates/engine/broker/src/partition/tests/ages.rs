@@ -53,6 +53,7 @@ async fn a_clock_that_jumps_ahead_empties_nothing() {
         fill(&run, start).await;
     }
     run.partition.apply_settings(&TopicSettings::default()).await.unwrap();
+    run.rig.clock.begin_alone();
     run.rig.clock.set(start.plus_ms(30 * DAY_MS));
     run.partition.apply_settings(&TopicSettings::default()).await.unwrap();
     assert_eq!(run.handle.watermarks().log_start, Offset::ZERO);

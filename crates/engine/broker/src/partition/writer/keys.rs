@@ -20,7 +20,7 @@ pub(super) async fn until_idle() {
 impl Writer {
     /// Has every replica forget the expired keys, which would otherwise stay in its memory and checkpoint until the next key.
     pub(super) async fn expire_keys(&mut self) {
-        let (led, now) = (self.update_leadership(), self.clock.now());
+        let (led, now) = (self.update_leadership(), self.clock.trusted());
         let is_due = self.keys.lock().has_many_expired(now);
         if is_due && self.refusal(led).is_none() && self.reserve_in_log(0, framed_bytes(ENTRY_BYTES)).is_ok() {
             let accepted = self.accept_own(EntryKind::IdempotencyKey, KeyEntry::without_batch(now).encode());
@@ -30,7 +30,7 @@ impl Writer {
 
     /// Returns the place of the earlier batch with this key; `None` if the key is new.
     pub(super) fn check_key(&self, key: IdempotencyKey) -> Result<Option<Place>, AppendError> {
-        let (table, now) = (self.keys.lock(), self.clock.now());
+        let (table, now) = (self.keys.lock(), self.clock.trusted());
         let stored = table.get(&key.digest, now).map(|stored| (stored.key, Place::Stored(stored.base_offset)));
         let in_flight = || self.in_flight_keys.get(&key.digest).map(|(key, number)| (*key, Place::InFlight(*number)));
         match stored.or_else(in_flight) {
@@ -43,7 +43,7 @@ impl Writer {
 
     /// Accepts the entry that has to precede the batch of a key.
     pub(super) fn accept_key(&mut self, key: IdempotencyKey, batch_crc: u32) -> Accepted {
-        self.accept_own(EntryKind::IdempotencyKey, KeyEntry { key, at: self.clock.now(), batch_crc }.encode())
+        self.accept_own(EntryKind::IdempotencyKey, KeyEntry { key, at: self.clock.trusted(), batch_crc }.encode())
     }
 
     /// Forgets the key of a batch that is no longer in flight, unless a later term has accepted the key again.

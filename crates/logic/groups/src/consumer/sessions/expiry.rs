@@ -94,7 +94,7 @@ fn is_settled(group: &LiveGroup, known: Option<&Group>) -> bool {
 
 /// Records the expired offsets of a consumer group. Returns their number.
 fn expire_offsets(step: &mut Step<'_>, id: &GroupId, group: &Group, room: usize) -> usize {
-    let expired = group.offsets.expired(step.wall(), group.empty_since(), step.config.offsets_retention_ms);
+    let expired = group.offsets.expired(step.context.trusted, group.empty_since(), step.config.offsets_retention_ms);
     let (partitions, times): (Vec<TopicPartition>, Vec<Timestamp>) = expired.take(room).unzip();
     let count = partitions.len();
     if let Some(committed_until) = times.into_iter().max() {

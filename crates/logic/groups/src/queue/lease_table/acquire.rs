@@ -89,7 +89,8 @@ impl LeaseTable {
         // Expired messages are skipped. Their number is bounded; the next tick handles the rest at once.
         while offsets.len() < max.min(room) && expired < limits::TICK_EVENTS_MAX {
             let Some(offset) = (if is_probe { self.take_probe() } else { self.take(view) }) else { break };
-            if self.slots.get(offset).and_then(Slot::expires_at).is_some_and(|at| at <= view.wall()) {
+            let expires_at = self.slots.get(offset).and_then(Slot::expires_at);
+            if expires_at.is_some_and(|at| self.life_left_ms(view, at, offset) == 0) {
                 self.expire(step, offset);
                 expired += 1;
                 continue;

@@ -13,6 +13,7 @@ use crate::queue::entry::{DeathCause, DropCause};
 use crate::queue::ids::Reason;
 use crate::queue::image::Queue;
 use crate::queue::limits;
+use crate::queue::message::Message;
 use crate::queue::record::Change;
 
 impl LeaseTable {
@@ -20,13 +21,12 @@ impl LeaseTable {
     /// is scheduled. A command may bring it forward. Times of the wall clock are converted by their distance from now.
     pub fn next_deadline(&self, queue: &Queue, context: &Context) -> Option<Moment> {
         let view = View { queue, context };
-        let expiry = self.expiries.first().filter(|_| can_expire(view)).map(|(at, _)| *at);
-        let dates = self.next_end_of_delay().into_iter().chain(expiry).min();
-        let next_date = dates.map(|at| context.now.plus_ms(at.ms_since(context.wall)));
+        let expiry = self.next_expiry(view).map(|(left_ms, _)| context.now.plus_ms(left_ms));
+        let delay = self.next_end_of_delay().map(|at| context.now.plus_ms(at.ms_since(context.wall)));
         let due = self.deadlines.first().map(|(due, _)| due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
         let dropping = self.has_surplus_dead(view).then_some(context.now);
-        [next_date, due, probe, dropping].into_iter().flatten().min()
+        [expiry, delay, due, probe, dropping].into_iter().flatten().min()
     }
 
     /// Handles a bounded number of the events that are due.
@@ -37,7 +37,7 @@ impl LeaseTable {
             if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()) {
                 self.end_lease_or_backoff(step, offset);
             } else if !self.end_delay(view) {
-                let Some((_, offset)) = self.next_expired(view) else { break };
+                let Some(offset) = self.next_expired(view) else { break };
                 self.expire(step, offset);
             }
         }
@@ -59,9 +59,44 @@ impl LeaseTable {
         }
     }
 
-    pub(super) fn next_expired(&self, view: View<'_>) -> Option<(Timestamp, Offset)> {
-        let first = self.expiries.first().filter(|(at, _)| *at <= view.wall());
-        first.filter(|_| can_expire(view)).copied()
+    pub(super) fn next_expired(&self, view: View<'_>) -> Option<Offset> {
+        let (left_ms, offset) = self.next_expiry(view)?;
+        (left_ms == 0).then_some(offset)
+    }
+
+    /// Returns the milliseconds until the next message expires, and its offset.
+    fn next_expiry(&self, view: View<'_>) -> Option<(u64, Offset)> {
+        let first = self.expiries.first()?;
+        if !can_expire(view) {
+            return None;
+        }
+        let newer = self
+            .after_jump(view)
+            .and_then(|(jumped_to, from)| self.expiries.range((jumped_to, from)..).find(|(_, offset)| *offset >= from));
+        let left = |&(at, offset): &(Timestamp, Offset)| (self.life_left_ms(view, at, offset), offset);
+        newer.into_iter().chain([first]).map(left).min()
+    }
+
+    /// Returns the rest of a time to live. A jump of the clock that may still be corrected shortens none. Messages that
+    /// were sent after it expire on time, because applications use that to delay a retry.
+    pub(super) fn life_left_ms(&self, view: View<'_>, expires_at: Timestamp, offset: Offset) -> u64 {
+        let is_newer = self.after_jump(view).is_some_and(|(jumped_to, from)| offset >= from && expires_at >= jumped_to);
+        let now = if is_newer { view.wall() } else { view.context.trusted };
+        expires_at.ms_since(now)
+    }
+
+    /// Returns `first_after_jump` while its jump is in doubt.
+    fn after_jump(&self, view: View<'_>) -> Option<(Timestamp, Offset)> {
+        self.first_after_jump.filter(|(jumped_to, _)| view.context.jumped_to == Some(*jumped_to))
+    }
+
+    /// Notes whether a scanned message is the first after a jump of the clock.
+    pub(super) fn note_timestamp(&mut self, view: View<'_>, message: &Message) {
+        let Some(jumped_to) = view.context.jumped_to else { return };
+        let is_first = self.after_jump(view).is_none_or(|(_, from)| message.offset < from);
+        if is_first && (jumped_to..=view.wall()).contains(&message.timestamp) {
+            self.first_after_jump = Some((jumped_to, message.offset));
+        }
     }
 
     /// Expires a message that no worker has.

@@ -134,6 +134,7 @@ impl LeaseTable {
         if is_dead || is_known || view.queue.is_done(offset) {
             return;
         }
+        self.note_timestamp(view, message);
         let is_redriven = view.queue.entry(offset).is_some_and(|entry| entry.is_redriven);
         let expires_at = message.expires_at.filter(|_| !is_redriven);
         let (is_locked, until) = (self.locked.remove(&offset), self.waits_until(view, message));

@@ -88,7 +88,7 @@ impl LeaseTable {
         match outcome {
             Outcome::Ack => Ok(self.ack(step, lease)),
             Outcome::AckWithResult(result) => {
-                step.record(Change::ResultKept { offset, result: *result, at: step.view.wall() });
+                step.record(Change::ResultKept { offset, result: *result, at: step.view.context.trusted });
                 Ok(self.ack(step, lease))
             }
             Outcome::AckIn(transaction) => {

@@ -126,6 +126,7 @@ impl MemoryStore {
         for (incoming, permit) in admitted {
             let head = engine::Message {
                 priority: incoming.priority.map(Priority::of_level).unwrap_or_default(),
+                timestamp: now,
                 deliver_at: incoming.deliver_at(now),
                 expires_at: incoming.lifetime_ms().map(|ms| now.plus_ms(ms)),
                 ..engine::Message::plain(Offset::ZERO)
