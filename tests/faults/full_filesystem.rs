@@ -7,6 +7,7 @@ use highwater_tests::cached_disk::CachedDisk;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::http::Http;
 use highwater_tests::skip;
+use highwater_tests::wait::until;
 use serde_json::json;
 
 const ROUNDS: u64 = 3;
@@ -19,9 +20,10 @@ async fn ack(http: &Http, offset: u64) {
     http.post("/v1/queues/jobs/mail/settle", json!({"ack": [message["lease"]]})).await.is(200);
 }
 
-async fn a_node_goes_on(filesystem: &str) {
+/// Returns a node with a queue whose first message is acked; `None` if the test is skipped.
+async fn node_on(filesystem: &str) -> Option<(CachedDisk, Cluster, Http)> {
     let skipped = |why: &String| skip(&format!("a full {filesystem}"), why);
-    let Ok(disk) = CachedDisk::new(filesystem).inspect_err(skipped) else { return };
+    let disk = CachedDisk::new(filesystem).inspect_err(skipped).ok()?;
     let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
     cluster.put_data_on(1, &disk.path());
     cluster.start().await;
@@ -29,7 +31,11 @@ async fn a_node_goes_on(filesystem: &str) {
     http.post("/v1/topics", json!({"name": "jobs", "partitions": 1})).await.is(201);
     http.post("/v1/topics/jobs/batch", json!({"messages": vec![json!({"value": "job"}); 100]})).await.is(201);
     ack(&http, 0).await;
+    Some((disk, cluster, http))
+}
 
+async fn a_node_goes_on(filesystem: &str) {
+    let Some((disk, mut cluster, http)) = node_on(filesystem).await else { return };
     let mut acked = 1;
     for _ in 0..ROUNDS {
         for _ in 0..ACKS_PER_ROUND {
@@ -54,4 +60,18 @@ async fn a_node_goes_on_when_btrfs_is_full() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_goes_on_when_ext4_is_full() {
     a_node_goes_on("ext4").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_refuses_acks_while_a_snapshot_leaves_it_no_block() {
+    let Some((disk, _cluster, http)) = node_on("btrfs").await else { return };
+    let received = http.post("/v1/queues/jobs/mail/receive", json!({"wait": "20s"})).await.is(200);
+    disk.take_snapshot();
+    disk.fill();
+    // Btrfs may still find a few blocks.
+    let settled = http.post("/v1/queues/jobs/mail/settle", json!({"ack": [received["messages"][0]["lease"]]})).await;
+    assert!([200, 507].contains(&settled.status), "{settled:?}");
+    http.get("/v1/topics/jobs/0/messages").await.is(200);
+    disk.make_room();
+    until("it takes records again", async || http.post("/v1/topics/jobs/messages", "1").await.status == 201).await;
 }

@@ -75,6 +75,22 @@ impl CachedDisk {
         self.run(&script).expect("the filesystem is filled");
     }
 
+    /// Takes a snapshot of Btrfs, which then shares all blocks.
+    ///
+    /// # Panics
+    /// On another filesystem.
+    pub fn take_snapshot(&self) {
+        self.run("btrfs subvolume snapshot -r data data/snapshot").expect("the snapshot is taken");
+    }
+
+    /// Gives back the space that [`CachedDisk::fill`] has taken.
+    ///
+    /// # Panics
+    /// If it was not filled.
+    pub fn make_room(&self) {
+        self.run("rm data/other data/rest && sync -f data").expect("the space is freed");
+    }
+
     /// Cuts the power: what the device has not flushed is lost, and every later request fails.
     ///
     /// # Panics

@@ -220,6 +220,12 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether a write to allocated space may find the disk full now. That happens on a filesystem with
+    /// copy-on-write, for example if a snapshot shares the blocks of the file.
+    fn may_refuse_overwrite(&self) -> bool {
+        false
+    }
+
     /// Gives back the space of bytes that are no longer needed. The length stays. Best effort.
     fn discard(&self, _range: Range<u64>) {}
 }

@@ -98,17 +98,17 @@ fn an_at_least_once_dead_letter_is_discarded() {
 
 #[test]
 fn a_new_policy_revives_a_discarded_message() {
-    is_found(plant, Bug::DiscardedLetterMoved, "unfinished_is_kept", 1, combine);
+    is_found(plant, Bug::DiscardedLetterMoved, "unfinished_is_kept", 9, combine);
 }
 
 #[test]
 fn the_time_to_live_of_one_queue_applies_to_another() {
-    is_found(plant, Bug::QueueTtlShared, "unfinished_is_kept", 1, combine);
+    is_found(plant, Bug::QueueTtlShared, "unfinished_is_kept", 2, combine);
 }
 
 #[test]
 fn compaction_counts_nothing() {
-    is_found(plant, Bug::CompactionNotCounted, "unfinished_is_kept", 1, combine);
+    is_found(plant, Bug::CompactionNotCounted, "unfinished_is_kept", 7, combine);
 }
 
 /// Writes to two topics together, cuts the power after some seconds, and returns how many records the second one has kept.

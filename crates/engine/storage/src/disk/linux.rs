@@ -12,6 +12,8 @@ use rustix::fs::{FallocateFlags, IFlags};
 use super::sync_filesystem::{EXT4, XFS};
 
 const BTRFS: i128 = 0x9123_683E;
+/// More than another program writes between a reservation and its append.
+const BTRFS_FULL_BELOW_BYTES: i128 = 64 << 20;
 /// `FS_COMPR_FL` and `FS_NOCOMP_FL`, which only a file with copy-on-write can have.
 const COMPRESSION_FLAGS: IFlags = IFlags::from_bits_retain(0x404);
 
@@ -38,6 +40,12 @@ pub(super) fn turn_off_copy_on_write(file: &File) -> io::Result<()> {
         rustix::fs::ioctl_setflags(file, flags)?;
     }
     Ok(rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW)?)
+}
+
+pub(super) fn is_on_full_btrfs(file: &File) -> io::Result<bool> {
+    let found = rustix::fs::fstatfs(file)?;
+    let free_bytes = i128::from(found.f_bavail) * i128::from(found.f_bsize);
+    Ok(i128::from(found.f_type) == BTRFS && free_bytes < BTRFS_FULL_BELOW_BYTES)
 }
 
 pub(super) fn discard(file: &File, range: Range<u64>) -> io::Result<()> {

@@ -325,6 +325,11 @@ impl DiskFile for OsFile {
     }
 
     #[cfg(target_os = "linux")]
+    fn may_refuse_overwrite(&self) -> bool {
+        super::linux::is_on_full_btrfs(&self.file).unwrap_or(false)
+    }
+
+    #[cfg(target_os = "linux")]
     fn discard(&self, range: Range<u64>) {
         let _best_effort = super::linux::discard(&self.file, range);
     }

@@ -297,8 +297,10 @@ impl Shared {
         if !is_planted(Bug::JournalEmptiedBeforeSync) {
             segments.chunks(if is_unhurried { 1 } else { usize::MAX }).try_for_each(|some| self.sync_segments(some))?;
         }
-        let is_kept =
-            occasion != Occasion::Removal && !segments.is_empty() && maintenances < part.created + FILE_AGE_MAX;
+        let is_kept = occasion != Occasion::Removal
+            && !segments.is_empty()
+            && maintenances < part.created + FILE_AGE_MAX
+            && part.file.is_writable();
         let emptied = if is_kept { part.file.empty(generation) } else { part.file.remove(&*self.disk) };
         emptied.map_err(|error| self.poison.set(error))?;
         self.with_journal(|state| {

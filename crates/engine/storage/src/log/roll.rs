@@ -6,6 +6,7 @@
 //! Invariant: a full disk leaves the log consistent. A sealed segment stays sealed, space that was reserved stays
 //! reserved, and the next call tries again.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_types::{LogIndex, Offset, Timestamp};
@@ -23,8 +24,9 @@ use super::space::Space;
 use super::writer::{Active, Prepared, Writer};
 use super::{Inner, Log};
 use crate::background::BackgroundTask;
+use crate::disk::write_zeros;
 use crate::entry::{EntryKind, NewEntry};
-use crate::error::FileError;
+use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 
 /// A task of the background work.
@@ -73,9 +75,13 @@ impl Log {
             // goes to the next one.
             let wanted = (active.position + bytes).min(limit).max(active.position);
             inner.ensure(&active.space, wanted)?;
+            inner.claim(&active.space, active.position..wanted)?;
         }
         if writer.active.as_ref().is_none_or(|active| active.position + bytes > active.limit) {
             inner.prepare(&mut writer, bytes)?;
+            if let Some(prepared) = &writer.prepared {
+                inner.claim(&prepared.space, 0..bytes + header_bytes(&writer))?;
+            }
         }
         // A refused reservation must not keep a segment from being sealed, and so from retention.
         writer.recent.note_reservation(bytes);
@@ -183,6 +189,19 @@ impl Inner {
             options.allocate_bytes_max = options.allocate_bytes_min;
         }
         space.ensure(&*file, bytes, &options).map_err(|error| self.refusal(error))
+    }
+
+    /// Where allocated space is no guarantee, writes zeros to an unused range. The filesystem then either gives the file
+    /// blocks of its own, or refuses now instead of at the append. The zeros replace zeros, so they need no sync.
+    fn claim(&self, space: &Space, unused: Range<u64>) -> Result<(), AppendError> {
+        if space.overwrites_in_place {
+            return Ok(());
+        }
+        let file = space.open().map_err(AppendError::NotOpened)?;
+        if !file.may_refuse_overwrite() {
+            return Ok(());
+        }
+        write_zeros(&*file, unused).map_err(|error| self.refusal(FileError::io(FileStep::Write, &space.path)(error)))
     }
 
     /// Takes a file's next step from the allowance of the data directory, if that has so much.

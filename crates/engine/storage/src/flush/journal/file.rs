@@ -73,7 +73,12 @@ impl JournalFile {
                 self.allocated = grown;
             }
         }
-        Ok(end <= self.allocated)
+        Ok(end <= self.allocated && self.is_writable())
+    }
+
+    /// Returns false if a write to its allocated space could find the disk full.
+    pub(super) fn is_writable(&self) -> bool {
+        !self.file.may_refuse_overwrite()
     }
 
     /// Writes a block, durably.
