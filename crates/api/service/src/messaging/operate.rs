@@ -136,6 +136,10 @@ impl VirtualHost {
             if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
                 return Err(obstacle.into());
             }
+            let can_ask = queue.options.kind != QueueKind::Stream && self.service.is_at(FeatureLevel::DELETION_RULE);
+            if if_empty && can_ask && call(links, &queue, Call::CheckOthers {}).await?.is_refused {
+                return Err(Misuse::NotEmpty(&queue).into());
+            }
             self.remove_queue(&queue).await.map(|()| status.ready)
         };
         deleted.await.or_else(|refusal| if refusal.kind == RefusalKind::NotFound { Ok(0) } else { Err(refusal) })

@@ -195,6 +195,8 @@ pub(crate) enum Call {
         is_use: bool,
     },
     Purge {},
+    /// Is refused if the deletion of the queue would take messages that its status does not show (feature level 21).
+    CheckOthers {},
     /// Waits briefly until the rejected messages have reached their dead-letter queues (feature level 17).
     Drain {},
 }
@@ -202,7 +204,7 @@ pub(crate) enum Call {
 oneof! {
     Call {
         Subscribe(subscription) = 1, Cancel { consumer = 1 } = 2, Leave {} = 3, Get {} = 4, Status { is_use = 1 } = 5,
-        Purge {} = 6, Drain {} = 7,
+        Purge {} = 6, Drain {} = 7, CheckOthers {} = 8,
     }
 }
 

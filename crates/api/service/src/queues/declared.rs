@@ -147,6 +147,15 @@ impl Service {
                 "the topic of this queue has other queue groups; delete those first, or all with 'highwater topic delete {topic}'"
             )));
         }
+        if !declared.is_adopted() {
+            let (_, consumers) = self.readers_of(&*self.router.topic(&TopicName::new(topic)?)?).await;
+            if consumers.iter().flat_map(|group| group.lag_records.values()).any(|lag| *lag > 0) {
+                return Err(ApiError::invalid(format!(
+                    "a consumer group has not read all messages of this queue; let it finish, or delete them with \
+                     'highwater topic delete {topic}'"
+                )));
+            }
+        }
         match declared {
             Declared::Amqp(queue) => Ok(VirtualHost::new(self.clone(), &queue.vhost).remove_queue(queue).await?),
             Declared::Sqs(queue) => SqsService(self.clone()).delete(queue.name.as_str()).await,

@@ -2,6 +2,7 @@
 
 use highwater_metadata::{QueueRetention, Setting, Topic};
 use highwater_notation::text::rounded_duration;
+use highwater_proto::internal::v1::{LedGroup, LedQueue};
 use highwater_proto::v1;
 use highwater_types::TopicName;
 
@@ -28,12 +29,18 @@ impl Service {
 
     /// Returns whether a topic has consumer groups or share groups, for which its `retention.ms` does not wait.
     async fn has_readers_by_age(&self, topic: &Topic) -> bool {
-        let (_, mut partitions) = self.cluster_description.count_partitions(false, false).await;
+        let (queues, consumers) = self.readers_of(topic).await;
+        queues.iter().any(|queue| queue.is_share_group) || !consumers.is_empty()
+    }
+
+    /// Returns the queue groups of each partition of a topic, and its consumer groups with their lag there.
+    pub(super) async fn readers_of(&self, topic: &Topic) -> (Vec<LedQueue>, Vec<LedGroup>) {
+        let (_, mut partitions) = self.cluster_description.count_partitions(true, false).await;
         partitions.retain(|id, _| id.topic == topic.id);
-        if partitions.values().flat_map(|counts| &counts.queues).any(|queue| queue.is_share_group) {
-            return true;
-        }
-        self.cluster_description.count_groups(partitions).await.iter().any(|group| !group.lag_records.is_empty())
+        let queues = partitions.values().flat_map(|counts| counts.queues.clone()).collect();
+        let mut consumers = self.cluster_description.count_groups(partitions).await;
+        consumers.retain(|group| !group.lag_records.is_empty());
+        (queues, consumers)
     }
 
     /// Changes the retention of a queue's topic. That of a topic with other readers is only ever extended here.

@@ -118,6 +118,11 @@ impl Mover {
         !self.backlogs.is_empty() || !self.waiting.offsets.is_empty()
     }
 
+    /// Returns the number of dead messages that wait for a route.
+    pub(crate) fn unrouted_count(&self) -> u64 {
+        self.waiting.offsets.len() as u64
+    }
+
     /// Returns the dead messages that wait for a target or a route, in order. For clients they are still in this queue,
     /// unlike those that are on their way.
     pub(crate) fn stalled(&self) -> Vec<Offset> {

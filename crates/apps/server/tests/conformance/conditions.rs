@@ -72,18 +72,7 @@ pub(super) async fn compacted_records_are_passed_over(scene: &Scene) {
 pub(super) async fn only_committed_transactions_are_delivered(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     for (id, is_commit) in [("aborted", false), ("committed", true)] {
-        let find = async || {
-            cluster.admin(0, async move |admin| admin.find_transaction_coordinator(id).await).await.ok().flatten()
-        };
-        until("there is a coordinator", async || find().await.is_some()).await;
-        pass_seconds(3).await;
-        let found = find().await;
-        let node = (0..cluster.size())
-            .find(|node| Some(cluster.machine(*node).serving().unwrap().router.node()) == found)
-            .unwrap();
-        let producer =
-            cluster.admin(node, async move |admin| admin.init_transactions(id, 60_000, None).await).await.unwrap();
-        cluster.admin(0, move |admin| write_in_transaction(admin, id, producer)).await;
+        let (node, producer) = open_transaction(cluster, id).await;
         let is_named = until("health names the queue", async || {
             // Each check asks all nodes, which is too costly for the usual pause.
             pass_seconds(1).await;
@@ -97,6 +86,22 @@ pub(super) async fn only_committed_transactions_are_delivered(scene: &Scene) {
     }
     assert_eq!(client.ack_next().await.trim_matches('"'), "committed");
     assert_eq!(health(cluster).await, "");
+}
+
+/// Writes a record to the queue in a new transaction. Returns the node that can end it, and its producer.
+pub(super) async fn open_transaction(cluster: &Cluster, id: &'static str) -> (usize, Producer) {
+    let find =
+        async || cluster.admin(0, async move |admin| admin.find_transaction_coordinator(id).await).await.ok().flatten();
+    until("there is a coordinator", async || find().await.is_some()).await;
+    pass_seconds(3).await;
+    let found = find().await;
+    let node = (0..cluster.size())
+        .find(|node| Some(cluster.machine(*node).serving().unwrap().router.node()) == found)
+        .unwrap();
+    let producer =
+        cluster.admin(node, async move |admin| admin.init_transactions(id, 60_000, None).await).await.unwrap();
+    cluster.admin(0, move |admin| write_in_transaction(admin, id, producer)).await;
+    (node, producer)
 }
 
 async fn write_in_transaction(admin: Client, id: &'static str, producer: Producer) {

@@ -7,10 +7,12 @@ use serde_json::{Value, json};
 
 use super::amqp_queues::{bind_to_fanout, bounded, declare_with};
 use super::cluster::{Cluster, pass_seconds, simulate};
+use super::conditions::open_transaction;
 use super::drivers::{Outcome, QUEUE, Scene, amqp, http};
 use super::full_disks::{WITHOUT_MAJORITY, fill};
 use super::health::health;
 use super::machine::Power;
+use super::policies::set_policy;
 use crate::amqp::harness::{declare, encoded, get};
 
 /// A consumer group.
@@ -124,6 +126,8 @@ fn dead_letters_wait_for_a_route_and_outlive_a_deleted_target() {
         amqp::new(cluster.clone(), 2, "one").publish_all(&["a", "b", "c"]).await;
         while reject_next(cluster).await.is_some() {}
         until("they count as messages of their queue", async || count().await == 3).await;
+        set_policy(cluster, QUEUE, json!({"max-length": 3})).await;
+        assert_eq!(amqp::new(cluster.clone(), 2, "one").publish("d").await, Outcome::Refused);
         let mut other = declare_with(cluster, TARGET, bounded()).await;
         bind_to_fanout(&mut other, TARGET).await;
         until("the target is full", async || count().await == 2).await;
@@ -144,6 +148,9 @@ fn a_queue_does_not_expire_before_a_consumer_group_has_read_it() {
         commit(cluster, 0).await;
         amqp::new(cluster.clone(), 2, "one").publish_all(&["a"]).await;
         pass_seconds(20).await;
+        let (status, answer) =
+            cluster.http(2, &format!("DELETE /v1/queues/{QUEUE}/amqp"), "", &Value::Null).await.unwrap();
+        assert!(status == 400 && answer.to_string().contains("has not read all messages"), "{answer}");
         commit(cluster, 1).await;
         until("the queue expires", async || cluster.replica(0, QUEUE).is_none()).await;
     });
@@ -179,5 +186,56 @@ fn compaction_counts_each_unfinished_message_once_whoever_leads() {
         let is_compacted = |node| cluster.replica(node, QUEUE).unwrap().record_count() == 1;
         until("all replicas are compacted", async || (0..3).all(is_compacted)).await;
         assert_eq!(deleted(cluster, client.group(), "compaction").await, 3);
+    });
+}
+
+#[test]
+fn a_queue_is_not_empty_before_a_transaction_has_ended_and_its_records_are_read() {
+    simulate(1, async |cluster| {
+        let mut client = Scene::new(cluster, amqp::new).await.client("one");
+        let request = format!("DELETE /api/queues/%2F/{QUEUE}?if-empty=true");
+        let is_deleted = async || cluster.http(0, &request, "", &Value::Null).await.unwrap().0 < 300;
+        let (node, producer) = open_transaction(cluster, "open").await;
+        client.publish_all(&[&"x".repeat(100_000)]).await;
+        assert!(!is_deleted().await);
+        commit(cluster, 0).await;
+        cluster
+            .admin(node, async move |admin| admin.end_transaction("open", producer, true, true).await)
+            .await
+            .unwrap();
+        client.ack_next().await;
+        client.ack_next().await;
+        assert!(!is_deleted().await);
+        // This is the offset of the marker.
+        commit(cluster, 2).await;
+        until("the space returns", async || sizes(cluster)[0] < 8_000).await;
+        assert!(is_deleted().await);
+    });
+}
+
+#[test]
+fn the_saved_messages_of_an_idle_group_do_not_count_against_the_size_limit() {
+    simulate(3, async |cluster| {
+        let mut client = Scene::new(cluster, http::new).await.client("one");
+        cluster.configure(QUEUE, &[("retention.queues", "none"), ("segment.bytes", "1MiB")]).await;
+        pass_seconds(6).await;
+        client.publish_all(&["x".repeat(900_000).as_str(); 8]).await;
+        cluster.configure(QUEUE, &[("retention.bytes", "3MiB")]).await;
+        pass_seconds(30).await;
+        for node in 0..3 {
+            assert_eq!(cluster.replica(node, QUEUE).unwrap().record_count(), 4);
+        }
+    });
+}
+
+#[test]
+fn a_full_disk_takes_a_history_that_is_smaller_than_a_segment() {
+    simulate(3, async |cluster| {
+        let mut client = Scene::new(cluster, amqp::new).await.client("one");
+        cluster.ask(&format!("PUT /v1/queues/{QUEUE}/amqp/history"), json!({"keep": "7d"})).await;
+        client.publish_all(&[&"x".repeat(100_000)]).await;
+        client.ack_next().await;
+        fill(cluster, &[0, 1, 2]).await;
+        until("the space returns", async || sizes(cluster).iter().all(|size| *size < 8_000)).await;
     });
 }

@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering;
 use highwater_groups::deletion::{Cause, waits_for};
 use highwater_groups::queue::{GroupId, QueueConfig};
 use highwater_metadata::{QueueRetention, TopicSettings};
-use highwater_storage::{Boundary, ReserveError, RetentionPolicy};
-use highwater_types::{FeatureLevel, Offset};
+use highwater_storage::{Boundary, LogError, ReserveError, RetentionPolicy};
+use highwater_types::{FeatureLevel, Offset, OffsetRange};
 
 use super::{Partition, PartitionHandle};
 use crate::planted::{Bug, is_planted};
@@ -43,7 +43,7 @@ impl Partition {
         let failed = |reason| ReplicaError::Log { group: self.replica.group().to_owned(), reason };
         self.handle.seal_finished(settings).await.map_err(failed)?;
         if settings.retention_queues() == QueueRetention::None {
-            self.handle.give_up_history().await;
+            self.handle.give_up_history().await.map_err(failed)?;
         }
         self.retain(policy, &settings.retention_queues(), settings.stream_name().is_some()).await?;
         self.handle.carry_unfinished(settings).await.map_err(failed)
@@ -103,16 +103,6 @@ pub(super) fn total_retention(settings: &TopicSettings) -> RetentionPolicy {
     RetentionPolicy { age_ms_max: settings.retention_ms(), bytes_max: settings.retention_bytes() }
 }
 
-/// Splits a policy into its limit of age and its limit of size, each with the cause under which it deletes.
-const fn limits_of(policy: RetentionPolicy, is_of_queue: bool) -> [(Cause, RetentionPolicy); 2] {
-    // On the topic of a declared queue, `retention.ms` only says how long finished messages are kept.
-    let by_age = if is_of_queue { Cause::Freeing } else { Cause::Age };
-    [
-        (by_age, RetentionPolicy { bytes_max: None, ..policy }),
-        (Cause::Size, RetentionPolicy { age_ms_max: None, ..policy }),
-    ]
-}
-
 /// Returns the furthest of the ends whose cause does not wait for a queue group.
 fn lost_below(ends: &[(Cause, Option<Offset>)], config: &QueueConfig) -> Option<Offset> {
     ends.iter().filter(|(cause, _)| !waits_for(*cause, config.reader())).filter_map(|(_, end)| *end).max()
@@ -132,18 +122,17 @@ impl PartitionHandle {
         let committed = *self.reader.committed.borrow();
         let last_end = |policy: &RetentionPolicy, below: Offset| end_by(policy, below.min(committed));
         let offset_by = |policy: &RetentionPolicy, below: Offset| last_end(policy, below).as_ref().map(offset_of);
-        let limits = limits_of(policy, self.owning_group().is_some());
         // The source of a standby does this for its queues.
         let follows = self.source_end().is_some();
         if self.leadership().serves_writes && !follows {
-            let ends = limits.map(|(cause, limit)| (cause, offset_by(&limit, committed)));
+            let ends = self.limits_of(policy).map(|(cause, limit)| (cause, offset_by(&limit, committed)));
             let open_end = self.open_below(queues).and_then(|below| offset_by(&KEEP_NOTHING, below));
             self.prepare_queues(ends, open_end, is_stream).await;
         }
         // Uploaded records leave a full disk without being deleted.
         let frees_disk = self.reader.catalog().end().is_none_or(|end| offset_by(&policy, committed) > Some(end));
         let mut end = None;
-        for (cause, limit) in limits {
+        for (cause, limit) in self.limits_of(policy) {
             let may_go = |below| offset_by(&limit, below).filter(|end| !self.waits_for_copies(*end, frees_disk));
             end = end.max(self.end_for(cause, frees_disk, may_go).await);
         }
@@ -158,6 +147,24 @@ impl PartitionHandle {
             end = end.max(self.end_for(Cause::Freeing, frees_disk, |below| offset_by(&KEEP_NOTHING, below)).await);
         }
         last_end(&KEEP_NOTHING, end.unwrap_or_default().max(self.reader.deleted_below.get()))
+    }
+
+    /// Splits a policy into its limit of age and its limit of size, each with the cause under which it deletes.
+    fn limits_of(&self, policy: RetentionPolicy) -> [(Cause, RetentionPolicy); 2] {
+        // On the topic of a declared queue, `retention.ms` only says how long finished messages are kept.
+        let by_age = if self.owning_group().is_some() { Cause::Freeing } else { Cause::Age };
+        let bytes_max = policy.bytes_max.map(|bytes| bytes.saturating_add(self.bytes_of_copies()));
+        [
+            (by_age, RetentionPolicy { bytes_max: None, ..policy }),
+            (Cause::Size, RetentionPolicy { age_ms_max: None, bytes_max }),
+        ]
+    }
+
+    fn bytes_of_copies(&self) -> u64 {
+        let saved_bytes =
+            self.queues.with_image(|image| image.queues().map(|(_, queue)| queue.retained_bytes() as u64).sum());
+        let log = self.reader.log.state();
+        self.copies_in_log.lock().update(saved_bytes, OffsetRange::new(log.log_start, log.log_end))
     }
 
     /// Returns how far a cause may delete. `may_go` returns the end of what it would delete below an offset.
@@ -206,22 +213,37 @@ impl PartitionHandle {
 
     /// Deletes the finished messages of a declared queue whose partition refuses records for lack of space. The leader does
     /// it for all replicas, so that a replay finds the same history after an election.
-    async fn give_up_history(&self) {
+    async fn give_up_history(&self) -> Result<(), LogError> {
+        if self.owning_group().is_none() {
+            return Ok(());
+        }
         let decides = self.leadership().serves_writes && self.source_end().is_none();
-        if !decides || self.owning_group().is_none() || self.reader.replica.check_room().is_ok() {
-            return;
+        if decides && self.reader.replica.check_room().is_err() {
+            let may_go = |below| self.end_of_whole_segments(below);
+            if let Some(end) = self.end_for(Cause::Freeing, true, may_go).await {
+                match self.delete_below(end).await {
+                    Ok(below) => {
+                        tracing::warn!(partition = self.reader.replica.group(), %below, "the disk is full, so \
+                        the finished messages in the history of this queue were deleted")
+                    }
+                    Err(error) => self.log_retry(&error, "could not yet delete the history of a queue; retrying"),
+                }
+            }
         }
-        let may_go = |below: Offset| {
-            let below = below.min(self.last_stable());
-            let end = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.now(), below)?.next_offset;
-            (end > self.reader.log_start()).then_some(end)
-        };
-        let Some(end) = self.end_for(Cause::Freeing, true, may_go).await else { return };
-        match self.delete_below(end).await {
-            Ok(below) => tracing::warn!(partition = self.reader.replica.group(), %below, "the disk is full, so the \
-                finished messages in the history of this queue were deleted"),
-            Err(error) => self.log_retry(&error, "could not yet delete the history of a queue; retrying"),
+        let active = self.reader.log.active_segment().map(|active| active.offsets);
+        if active.is_some_and(|offsets| !offsets.is_empty() && offsets.end <= self.reader.deleted_below.get()) {
+            self.seal().await?;
         }
+        Ok(())
+    }
+
+    /// Returns the last end of a segment, sealed or active, up to an offset; `None` if no record is left before it.
+    fn end_of_whole_segments(&self, below: Offset) -> Option<Offset> {
+        let mut end = self.last_stable();
+        if below < end {
+            end = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), below)?.next_offset;
+        }
+        (end > self.reader.log_start()).then_some(end)
     }
 
     /// Makes the queues copy their unfinished messages before the log is cut, and drop those that a limit removes all the

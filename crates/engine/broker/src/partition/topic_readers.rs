@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use highwater_groups::deletion::{Cause, Reader, waits_for};
 use highwater_metadata::MetadataImage;
-use highwater_types::{FeatureLevel, Offset, TopicPartition};
+use highwater_types::{FeatureLevel, Offset, OffsetRange, TopicPartition};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{PartitionHandle, partition_of};
@@ -75,7 +75,10 @@ impl PartitionHandle {
         }
         let Ok(slowest) = self.readers.ask(partition_of(self.reader.log.key())).await else { return Offset::ZERO };
         self.has_consumers.store(slowest.is_some(), Ordering::Relaxed);
-        slowest.map_or(Offset::MAX, |slowest| slowest.offset)
+        let Some(SlowestConsumer { offset, .. }) = slowest else { return Offset::MAX };
+        // A consumer that has read everything stands before the marker of the last transaction.
+        let unread = OffsetRange::new(offset, self.last_stable().max(offset));
+        if self.holes().records(unread) == 0 { unread.end } else { offset }
     }
 
     /// Returns the slowest consumer group, if the last such call has found any.

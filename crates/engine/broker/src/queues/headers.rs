@@ -56,7 +56,9 @@ impl ScannedGroup {
         let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
         let due = message.deliver_at.unwrap_or(record.timestamp);
         let ttl_ms = self.ttl_ms.filter(|_| record.offset >= self.ttl_from);
-        let own_ttl_ms = texts(record, GROUP_TTL).find_map(|text| span_ms(after_name(text, self.group.as_str())?));
+        let own_ttl_ms = texts(record, GROUP_TTL)
+            .filter_map(|text| after_name(text, &self.topic))
+            .find_map(|text| span_ms(after_name(text, self.group.as_str())?));
         let of_record = own_ttl_ms.map(|ttl_ms| record.timestamp.plus_ms(ttl_ms)).or(message.expires_at);
         message.expires_at = of_record.or_else(|| ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
         Some(message)

@@ -82,7 +82,13 @@ impl Incoming {
         self.ttl_ms.map(|ttl_ms| ttl_ms.saturating_add(self.publication.delay_ms))
     }
 
-    fn record_headers(&self, now: Timestamp, level: FeatureLevel, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
+    fn record_headers(
+        &self,
+        now: Timestamp,
+        topic: &str,
+        level: FeatureLevel,
+        out: &mut Vec<(Cow<'static, str>, Bytes)>,
+    ) {
         let Publication { message, delay_ms, .. } = &self.publication;
         message.record_headers(out);
         let mut for_all_ms = self.lifetime_ms();
@@ -94,7 +100,7 @@ impl Incoming {
         let own = [
             (headers::DELIVER_AT, self.deliver_at(now).map(|at| at.as_ms().to_string())),
             (headers::TTL, for_all_ms.map(|ms| ms.to_string())),
-            (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{QUEUE_GROUP}/{ms}"))),
+            (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{topic}/{QUEUE_GROUP}/{ms}"))),
             (headers::PRIORITY_LEVEL, self.priority.map(|level| level.to_string())),
         ];
         out.extend(own.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))));
@@ -212,7 +218,7 @@ impl Appender {
         let (mut found, mut headers) = (Vec::new(), Vec::new());
         let level = self.replica.handle.replica().feature_level();
         for incoming in batch {
-            incoming.record_headers(now, level, &mut found);
+            incoming.record_headers(now, self.replica.topic.name.as_str(), level, &mut found);
             headers.clear();
             headers.extend(found.drain(..).map(|(name, value)| (name, Some(value))));
             let message = &incoming.publication.message;

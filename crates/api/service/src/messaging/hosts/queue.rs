@@ -189,7 +189,7 @@ impl<'a> QueueHost<'a> {
             Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
             Call::Leave {} => self.leave(link),
             Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
-            Call::Status { is_use: false } | Call::Purge {} | Call::Drain {} => {}
+            Call::Status { is_use: false } | Call::Purge {} | Call::CheckOthers {} | Call::Drain {} => {}
         }
         self.calls.push((link, call, self.now));
     }
@@ -221,6 +221,7 @@ impl<'a> QueueHost<'a> {
                 Call::Purge {} => {
                     answer.status.ready = self.store.queue.purge().await? + self.dead_letters.purge().await?
                 }
+                Call::CheckOthers {} => answer.is_refused = self.is_needed_by_others().await,
                 Call::Drain {} if self.drain_waits(since).await? => {
                     self.calls.push((link, call, since));
                     continue;

@@ -58,9 +58,13 @@ impl LocalQueue {
         self.partition().map_or(0, |partition| partition.queues().dead_count(&self.group))
     }
 
-    /// Returns whether another queue group of the partition, or a consumer group, has messages left.
+    /// Returns whether another queue group of the partition, or a consumer group, has messages left. Those in and behind an
+    /// open transaction count too, because no group can see them yet.
     pub(crate) async fn others_have_messages(&self) -> bool {
         let Some(partition) = self.partition() else { return false };
+        if partition.watermarks().committed > partition.last_stable() {
+            return true;
+        }
         let image = partition.queues().image();
         let has_messages = |queue: &Queue| queue.dead_count() > 0 || partition.open_messages(queue) > 0;
         if image.queues().any(|(group, queue)| *group != self.group && has_messages(queue)) {

@@ -118,8 +118,9 @@ impl PartitionHandle {
 
     /// Seals an active segment that has finished messages, unless it is small or will soon be full.
     pub(in crate::partition) async fn seal_finished(&self, settings: &TopicSettings) -> Result<(), LogError> {
-        let log = self.reader.log.clone();
-        let Some(active) = log.active_segment().filter(|active| active.bytes >= WASTE_BYTES_MIN) else { return Ok(()) };
+        let Some(active) = self.reader.log.active_segment().filter(|active| active.bytes >= WASTE_BYTES_MIN) else {
+            return Ok(());
+        };
         if !self
             .unfinished(settings)
             .is_some_and(|unfinished| unfinished.may_have_waste(active.offsets, active.entries))
@@ -136,6 +137,11 @@ impl PartitionHandle {
         if !is_due || self.unread_from(settings).await < active.offsets.start {
             return Ok(());
         }
+        self.seal().await
+    }
+
+    pub(in crate::partition) async fn seal(&self) -> Result<(), LogError> {
+        let log = self.reader.log.clone();
         self.reader.cold.rewrite(move || log.seal()).await.map_err(|_| LogError::Closed)?
     }
 

@@ -57,7 +57,7 @@ impl QueueHost<'_> {
 
     /// Returns whether it has deleted the queue.
     async fn delete(&mut self) -> Result<bool> {
-        if !self.queue.is_adopted() && self.store.queue.others_have_messages().await {
+        if self.is_needed_by_others().await {
             return Ok(false);
         }
         if self.is_dead_lettering().await? || self.has_delayed_messages().await? {
@@ -66,6 +66,11 @@ impl QueueHost<'_> {
         // A node that was frozen has not seen the clients of its successor.
         self.store.queue.confirm_leader().await?;
         Ok(self.service.drop_queue(self.queue.id).await.is_ok())
+    }
+
+    /// Returns whether the topic would be deleted with the queue, although it has messages for others.
+    pub(super) async fn is_needed_by_others(&mut self) -> bool {
+        !self.queue.is_adopted() && self.store.queue.others_have_messages().await
     }
 
     /// Returns whether the queue holds messages back for a delayed exchange, which would give them to the next queue with its

@@ -55,7 +55,7 @@ impl QueueHost<'_> {
 
     /// Refuses the messages for which the queue has no room, and returns the others.
     fn admit(&mut self, mut incoming: Vec<Incoming>, mut length: Length) -> Vec<Incoming> {
-        length.messages += self.store.admitted();
+        length.messages += self.store.admitted() + self.dead_letters.unrouted_count();
         incoming.retain(|one| {
             let message = &one.publication.message;
             let longer = Length { messages: length.messages + 1, bytes: length.bytes + message.body.len() as u64 };
