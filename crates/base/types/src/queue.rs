@@ -31,7 +31,7 @@ pub mod headers {
     pub const DELIVER_AT: &str = "deliver-at";
     /// The time after the record's timestamp at which the message expires.
     pub const TTL: &str = "ttl";
-    /// Overrides [`TTL`] for one queue group, in the form `GROUP/MILLISECONDS`. A named queue sets it for itself.
+    /// Overrides [`TTL`] for one queue group, as `TOPIC/GROUP/MILLISECONDS`. A named queue sets it for itself.
     pub const GROUP_TTL: &str = "highwater-group-ttl";
     /// The priority, from 0 to [`PRIORITY_MAX`](super::PRIORITY_MAX), which is delivered first.
     pub const PRIORITY: &str = "priority";
