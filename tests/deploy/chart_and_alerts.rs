@@ -77,6 +77,10 @@ fn used(binary: &str, server: &str) -> std::process::Child {
         let words: Vec<&str> = line.split(' ').collect();
         highwater(binary, server, &words, input.as_bytes()).ok();
     };
+    run("topic create drafts -p 1", "");
+    run("produce drafts", "unwanted\n");
+    run("queue set drafts --group editors", "");
+    run("queue purge drafts --group editors --yes", "");
     run("topic create orders -p 3 -r 3", "");
     run("produce orders", &"coffee\n".repeat(10));
     run("queue set orders --group kitchen --max-attempts 1", "");
