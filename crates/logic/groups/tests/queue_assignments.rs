@@ -60,11 +60,25 @@ fn take(leader: &mut Leader, worker: u8) -> Option<u64> {
     Some(number)
 }
 
-fn claim(leader: &mut Leader, worker: u8, number: u64) {
-    let (to, selection, count) = (Some(name(worker)), Selection::Ids { ids: vec![id(number)] }, Count::Raise);
-    let transfer = Transfer { to, selection, max: 1, idle_ms_min: 0, idle_ms: 0, count, deliveries: None };
-    let (forced, erased, log_start) = (Vec::new(), Default::default(), Offset::ZERO);
-    assign(leader, Assignment::Transfer { transfer, forced, erased, log_start });
+fn claim(worker: u8, number: u64) -> Assignment {
+    let to = Some(name(worker));
+    let selection = Selection::Ids { ids: vec![id(number)] };
+    let transfer =
+        Transfer { to, selection, max: 1, idle_ms_min: 0, idle_ms: 0, count: Count::Raise, deliveries: None };
+    Assignment::Transfer { transfer, forced: Vec::new(), erased: Default::default(), log_start: Offset::ZERO }
+}
+
+#[test]
+fn a_claim_waits_for_the_commit_only_if_its_message_dies() {
+    let mut leader = Leader::new(QueueConfig { attempts_max: 2, ..QueueConfig::default() }, 0);
+    leader.log_end = MESSAGES;
+    take(&mut leader, 1);
+    for answers_at_once in [1, 0] {
+        let (_, decision) = leader.decide(Command::Assignment(Box::new(claim(2, 0))));
+        assert_eq!(leader.propose(decision).len(), answers_at_once);
+    }
+    assert_eq!(leader.commit().unwrap().len(), 1);
+    assert_eq!(leader.queue().dead_count(), 1);
 }
 
 proptest! {
@@ -85,7 +99,7 @@ proptest! {
                     prop_assert_eq!(results, [pending.remove(&number).is_some() && acked.insert(number)]);
                 }
                 5 | 6 => {
-                    claim(&mut leader, worker, number);
+                    assign(&mut leader, claim(worker, number));
                     pending.entry(number).and_modify(|it| *it = (name(worker), it.1 + 1));
                 }
                 7 => {

@@ -43,9 +43,11 @@ impl LeaseTable {
                 Reassigned::default()
             }
         };
-        match waits {
-            true => step.answer(ticket, Answer::Assignment(Box::new(answer))),
-            false => step.answer_now(ticket, Answer::Assignment(Box::new(answer))),
+        // A transfer has records if messages have died, which its client must then find among the dead letters.
+        if waits || step.has_records() {
+            step.answer(ticket, Answer::Assignment(Box::new(answer)));
+        } else {
+            step.answer_now(ticket, Answer::Assignment(Box::new(answer)));
         }
     }
 

@@ -60,6 +60,10 @@ impl<'a> Step<'a> {
         self.decision.records.push(QueueRecord { group: self.group.clone(), change });
     }
 
+    pub(super) const fn has_records(&self) -> bool {
+        !self.decision.records.is_empty()
+    }
+
     /// Records that a message is done without an ack.
     pub(super) fn drop_message(&mut self, cause: DropCause, offset: Offset) {
         match self.dropped.iter_mut().find(|(known, _)| *known == cause) {
