@@ -222,6 +222,13 @@ fn the_saved_messages_of_an_idle_group_do_not_count_against_the_size_limit() {
         client.publish_all(&["x".repeat(900_000).as_str(); 8]).await;
         cluster.configure(QUEUE, &[("retention.bytes", "3MiB")]).await;
         pass_seconds(30).await;
+        // The copies outlast their group, and a restart.
+        cluster.ask(&format!("DELETE /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await;
+        pass_seconds(5).await;
+        (0..3).for_each(|node| cluster.set(node, Power::Off));
+        pass_seconds(1).await;
+        cluster.mend().await;
+        pass_seconds(30).await;
         for node in 0..3 {
             assert_eq!(cluster.replica(node, QUEUE).unwrap().record_count(), 4);
         }

@@ -14,7 +14,6 @@ use tokio::sync::{mpsc, watch};
 
 use super::compaction::SharedProgress;
 use super::compaction::carry::SharedCarry;
-use super::copies_in_log::CopiesInLog;
 use super::counts::SharedRecount;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
@@ -31,7 +30,6 @@ use super::view::View;
 use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
 use crate::clock::Clock;
-use crate::decisions::SharedImage;
 use crate::disk_gate::{DiskGate, NoRoom};
 use crate::planted::{Bug, is_planted};
 use crate::queues::QueueHandle;
@@ -59,7 +57,6 @@ pub struct PartitionParts {
     pub(super) open_since: OpenSince,
     /// True while queue groups keep records that are older than the retention.
     pub(super) is_held_back: AtomicBool,
-    pub(super) copies_in_log: SharedImage<CopiesInLog>,
     pub(super) readers: TopicReaders,
     /// True if a consumer group had a committed offset when records were last about to be freed.
     pub(super) has_consumers: AtomicBool,

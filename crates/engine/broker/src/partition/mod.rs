@@ -11,7 +11,6 @@
 //! ```
 
 mod compaction;
-mod copies_in_log;
 mod counts;
 mod decode_batches;
 mod deletions;
@@ -200,7 +199,6 @@ impl Partition {
             recount: SharedRecount::default(),
             is_held_back: AtomicBool::new(false),
             readers: spec.readers,
-            copies_in_log: Default::default(),
             has_consumers: AtomicBool::new(false),
             open_since,
         }));

@@ -13,7 +13,7 @@ use highwater_groups::deletion::{Cause, waits_for};
 use highwater_groups::queue::{GroupId, QueueConfig};
 use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::{Boundary, LogError, ReserveError, RetentionPolicy};
-use highwater_types::{FeatureLevel, Offset, OffsetRange};
+use highwater_types::{FeatureLevel, Offset};
 
 use super::{Partition, PartitionHandle};
 use crate::planted::{Bug, is_planted};
@@ -161,10 +161,8 @@ impl PartitionHandle {
     }
 
     fn bytes_of_copies(&self) -> u64 {
-        let saved_bytes =
-            self.queues.with_image(|image| image.queues().map(|(_, queue)| queue.retained_bytes() as u64).sum());
-        let log = self.reader.log.state();
-        self.copies_in_log.lock().update(saved_bytes, OffsetRange::new(log.log_start, log.log_end))
+        let log_start = self.reader.log.state().log_start;
+        self.queues.with_image(|image| image.saved_bytes_in_log(log_start))
     }
 
     /// Returns how far a cause may delete. `may_go` returns the end of what it would delete below an offset.

@@ -250,7 +250,9 @@ impl GroupState for PartitionState {
             EntryKind::GroupDelta => {
                 let records = record::decode(&entry.payload).map_err(|error| fails(error.to_string()))?;
                 let mut queues = self.queues.lock();
-                queues.replay_entry(entry.id.index, &records);
+                if queues.replay_entry(entry.id.index, &records) {
+                    queues.count_saved_in_log(entry.base_offset, &records);
+                }
                 if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
                     self.deleted_below.follow(queues.erased());
                 }

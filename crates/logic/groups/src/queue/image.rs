@@ -22,6 +22,7 @@ mod endings;
 mod entries;
 mod mark;
 mod reopen;
+mod saved_in_log;
 mod snapshot;
 
 pub use delays::DelayedSpan;
@@ -338,6 +339,7 @@ pub struct QueuesImage {
     erased: Arc<Erased>,
     notes: Notes,
     source_end: Option<Offset>,
+    saved_in_log: Arc<saved_in_log::SavedInLog>,
 }
 
 impl QueuesImage {
