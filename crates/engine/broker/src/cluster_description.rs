@@ -43,6 +43,7 @@ use crate::runtime::blocking;
 use crate::usage::{self, Usage, UsageError};
 use highwater_net::Tls;
 
+pub use consumers::OtherReaders;
 pub use counts::PartitionCounts;
 pub use queues::WatchedQueue;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};

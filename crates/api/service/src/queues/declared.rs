@@ -148,8 +148,8 @@ impl Service {
             )));
         }
         if !declared.is_adopted() {
-            let (_, consumers) = self.readers_of(&*self.router.topic(&TopicName::new(topic)?)?).await;
-            if consumers.iter().flat_map(|group| group.lag_records.values()).any(|lag| *lag > 0) {
+            let readers = self.other_readers(&*self.router.topic(&TopicName::new(topic)?)?).await?;
+            if readers.have_unread_records {
                 return Err(ApiError::invalid(format!(
                     "a consumer group has not read all messages of this queue; let it finish, or delete them with \
                      'highwater topic delete {topic}'"

@@ -1,10 +1,10 @@
 //! The history of a queue: the finished messages that its topic keeps, so that they can be replayed.
 
+use highwater_broker::cluster_description::OtherReaders;
 use highwater_metadata::{QueueRetention, Setting, Topic};
 use highwater_notation::text::rounded_duration;
-use highwater_proto::internal::v1::{LedGroup, LedQueue};
 use highwater_proto::v1;
-use highwater_types::TopicName;
+use highwater_types::{ErrorCode, TopicName};
 
 use crate::topics::TopicChange;
 use crate::{ApiError, Result, Service};
@@ -27,20 +27,16 @@ impl Service {
         }
     }
 
-    /// Returns whether a topic has consumer groups or share groups, for which its `retention.ms` does not wait.
-    async fn has_readers_by_age(&self, topic: &Topic) -> bool {
-        let (queues, consumers) = self.readers_of(topic).await;
-        queues.iter().any(|queue| queue.is_share_group) || !consumers.is_empty()
-    }
-
-    /// Returns the queue groups of each partition of a topic, and its consumer groups with their lag there.
-    pub(super) async fn readers_of(&self, topic: &Topic) -> (Vec<LedQueue>, Vec<LedGroup>) {
-        let (_, mut partitions) = self.cluster_description.count_partitions(true, false).await;
-        partitions.retain(|id, _| id.topic == topic.id);
-        let queues = partitions.values().flat_map(|counts| counts.queues.clone()).collect();
-        let mut consumers = self.cluster_description.count_groups(partitions).await;
-        consumers.retain(|group| !group.lag_records.is_empty());
-        (queues, consumers)
+    /// Asks for the consumer groups and share groups of a topic, for which its `retention.ms` does not wait.
+    pub(super) async fn other_readers(&self, topic: &Topic) -> Result<OtherReaders> {
+        self.cluster_description.other_readers(topic).await.ok_or_else(|| {
+            let message = format!(
+                "the readers of topic '{}' are unknown, because one of its leaders or a group coordinator does not \
+                 answer; nothing was changed, so try again",
+                topic.name
+            );
+            ApiError::new(ErrorCode::LeaderUnavailable, message)
+        })
     }
 
     /// Changes the retention of a queue's topic. That of a topic with other readers is only ever extended here.
@@ -55,7 +51,7 @@ impl Service {
         let is_own = self.declared(&name, &group).is_some_and(|queue| !queue.is_adopted());
         let kept_ms = topic.settings.retention_ms();
         let shortens = !is_own && kept_ms.is_none_or(|ms| ms > keep_ms);
-        if shortens && (history_of(&topic).0 || keep_ms > 0 && self.has_readers_by_age(&topic).await) {
+        if shortens && (history_of(&topic).0 || keep_ms > 0 && self.other_readers(&topic).await?.exist) {
             let kept =
                 kept_ms.map_or_else(|| "without a time limit".to_owned(), |ms| format!("for {}", rounded_duration(ms)));
             return Err(ApiError::invalid(format!(

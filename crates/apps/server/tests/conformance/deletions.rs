@@ -157,6 +157,25 @@ fn a_queue_does_not_expire_before_a_consumer_group_has_read_it() {
 }
 
 #[test]
+fn an_unread_queue_is_not_deleted_while_the_coordinator_of_its_reader_is_elected() {
+    simulate(3, async |cluster| {
+        Scene::new(cluster, amqp::new).await.client("one").publish_all(&["a"]).await;
+        commit(cluster, 0).await;
+        let has_group = |node: &usize| {
+            let images = cluster.machine(*node).serving().unwrap().router.led_group_images();
+            images.iter().any(|image| image.groups().next().is_some())
+        };
+        let coordinator = (0..3).find(has_group).unwrap();
+        let other = (coordinator + 1) % 3;
+        cluster.lead(QUEUE, other).await;
+        cluster.set(coordinator, Power::Off);
+        let request = format!("DELETE /v1/queues/{QUEUE}/amqp");
+        let (status, answer) = cluster.http(other, &request, "", &Value::Null).await.unwrap();
+        assert!(status == 400 && answer.to_string().contains("has not read all messages"), "{answer}");
+    });
+}
+
+#[test]
 fn a_queue_does_not_expire_before_its_delayed_messages_are_due() {
     simulate(1, async |cluster| {
         declare_with(cluster, QUEUE, Table::from([("x-expires", Argument::I32(3_000))])).await;

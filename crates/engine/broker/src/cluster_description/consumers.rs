@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use highwater_groups::consumer::GroupsImage;
+use highwater_metadata::Topic;
 use highwater_proto::internal::v1::{CoordinatorOffsets, DescribeReplicas, LowestOffset};
 use highwater_types::{Offset, TopicPartition};
 use tokio::sync::mpsc;
@@ -16,14 +17,55 @@ use tokio::time::{sleep, timeout};
 
 use super::{ClusterDescription, wire};
 use crate::coordinator::{self, CoordinatorHandle};
-use crate::partition::{ConsumerQuery, SlowestConsumer};
+use crate::partition::{ConsumerQuery, SlowestConsumer, can_ask_coordinators};
 
 /// The pause between two rounds, in each of which the coordinators visit all their groups.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 /// A deposed coordinator must not keep its node from answering for the others.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a question about a topic waits for elections.
+const READERS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The readers of a topic beside its ordinary queue groups.
+#[derive(Clone, Copy, Debug)]
+pub struct OtherReaders {
+    /// True if it has consumer groups or share groups.
+    pub exist: bool,
+    /// True if a consumer group has not read all records.
+    pub have_unread_records: bool,
+}
 
 impl ClusterDescription {
+    /// Returns `None` unless all leaders of the topic and all coordinators answer, because any of them may have a reader.
+    pub async fn other_readers(&self, topic: &Topic) -> Option<OtherReaders> {
+        let rounds = async {
+            loop {
+                match self.ask_for_readers(topic).await {
+                    Some(readers) => break readers,
+                    None => sleep(ROUND_PAUSE).await,
+                }
+            }
+        };
+        timeout(READERS_TIMEOUT, rounds).await.ok()
+    }
+
+    async fn ask_for_readers(&self, topic: &Topic) -> Option<OtherReaders> {
+        let (_, mut partitions) = self.count_partitions(true, false).await;
+        partitions.retain(|id, _| id.topic == topic.id);
+        if partitions.len() < topic.partition_count() as usize {
+            return None;
+        }
+        let mut slowest = BTreeMap::new();
+        if can_ask_coordinators(&self.router.image()) {
+            slowest = self.slowest_consumers(partitions.keys().copied().map(wire::key).collect()).await?;
+        }
+        let has_share_group = partitions.values().flat_map(|led| &led.queues).any(|queue| queue.is_share_group);
+        let have_unread_records = partitions.iter().any(|(id, led)| {
+            slowest.get(id).is_some_and(|consumer| led.holes.records_from(led.held, consumer.offset) > 0)
+        });
+        Some(OtherReaders { exist: has_share_group || !slowest.is_empty(), have_unread_records })
+    }
+
     /// Answers the partitions of this node.
     pub(crate) async fn answer_consumer_queries(self, mut queries: mpsc::Receiver<ConsumerQuery>) {
         let round_max = queries.max_capacity();

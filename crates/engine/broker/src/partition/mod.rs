@@ -81,7 +81,7 @@ pub use self::start::Start;
 use self::state::{PartitionState, SharedProducers};
 pub use self::ticket::{Acks, AppendAck, AppendTicket};
 pub use self::topic_readers::TopicReaders;
-pub(crate) use self::topic_readers::{ConsumerQuery, SlowestConsumer};
+pub(crate) use self::topic_readers::{ConsumerQuery, SlowestConsumer, can_ask_coordinators};
 pub use self::transactions::Aborted;
 pub use self::view::View;
 use self::writer::Writer;

@@ -26,6 +26,11 @@ pub(crate) struct SlowestConsumer {
 /// Asks for the slowest consumer group of a partition. The sender is dropped if some coordinator does not answer.
 pub(crate) type ConsumerQuery = (TopicPartition, oneshot::Sender<Option<SlowestConsumer>>);
 
+/// Returns false before the first consumer group of the cluster, and while older nodes would not answer.
+pub(crate) fn can_ask_coordinators(image: &MetadataImage) -> bool {
+    image.feature_level() >= FeatureLevel::DELETION_RULE && coordinator::topic(image).is_some()
+}
+
 /// The way from a partition to the metadata and to the coordinators. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct TopicReaders {
@@ -47,10 +52,8 @@ impl TopicReaders {
         (Self { images, queries }, receiver)
     }
 
-    /// Returns false before the first consumer group of the cluster, and while older nodes would not answer.
     fn can_ask(&self) -> bool {
-        let image = self.images.borrow();
-        image.feature_level() >= FeatureLevel::DELETION_RULE && coordinator::topic(&image).is_some()
+        can_ask_coordinators(&self.images.borrow())
     }
 
     async fn ask(&self, partition: TopicPartition) -> Result<Option<SlowestConsumer>, oneshot::error::RecvError> {
