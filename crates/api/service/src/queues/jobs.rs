@@ -71,8 +71,8 @@ impl Service {
         };
         let _still_open = timeout(wait, ended).await;
         let mut status = led.message_status(group, offset).await?;
-        let result =
-            queues.result(group, offset, self.clock.trusted()).filter(|_| status.state() == v1::MessageState::Done);
+        let is_done = status.state() == v1::MessageState::Done;
+        let result = if is_done { queues.result(group, offset, self.clock.trusted()) } else { None };
         // Only an ack leaves a result, so it tells the ending that the queue may have forgotten.
         if result.is_some() {
             status.set_ending(v1::MessageEnding::Acked);

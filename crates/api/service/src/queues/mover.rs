@@ -39,11 +39,11 @@ pub(crate) const OVER_LENGTH: &str = "the queue exceeded its length limit";
 /// The most messages and bytes that are routed or sent at once.
 const MOVED_MAX: (usize, usize) = (1_000, 2 << 20);
 
-struct Death {
-    offset: Offset,
+pub(super) struct Death {
+    pub(super) offset: Offset,
     reason: DeathReason,
     attempts: u32,
-    at: Timestamp,
+    pub(super) at: Timestamp,
 }
 
 /// A dead message that is routed.
@@ -383,7 +383,7 @@ fn target_of(address: Address) -> u64 {
     }
 }
 
-fn death_of((offset, entry): (Offset, &Entry)) -> Option<Death> {
+pub(super) fn death_of((offset, entry): (Offset, &Entry)) -> Option<Death> {
     let EntryState::Dead { cause, at } = entry.state else { return None };
     let is_over_length = entry.journal.last().is_some_and(|attempt| attempt.reason.as_str() == OVER_LENGTH);
     let reason = match cause {

@@ -107,7 +107,8 @@ impl Decider for TransactionalIds {
     }
 
     fn tick(&mut self, state: &mut State, batch: &mut Batch<Self>) {
-        let (instant, now) = (self.clock.instant(), self.clock.trusted());
+        let instant = self.clock.instant();
+        let now = self.clock.trusted();
         state.next_tick = instant + TICK;
         for (_, request) in state.waiting.extract_if(.., |(since, _)| *since + TICK <= instant) {
             let refused = Decided { answer: Err(TransactionError::Concurrent), is_committed: false };

@@ -92,7 +92,9 @@ impl Freshness {
         peers: &Peers,
         failures: &Failures,
     ) -> Result<Self, StartError> {
-        let (on, nonce, now) = (Arc::clone(data), clock.unique_id().into_bytes(), clock.trusted());
+        let on = Arc::clone(data);
+        let nonce = clock.unique_id().into_bytes();
+        let now = clock.trusted();
         let file = on_disk(move || Ok(on.begin_start(nonce, now)?)).await?;
         let (clock, peers, failures) = (clock.clone(), peers.clone(), failures.clone());
         let (voting, compared) = (Voting::not_yet(), watch::Sender::default());

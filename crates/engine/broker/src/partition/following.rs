@@ -3,8 +3,8 @@
 //! The task of the queues decides nothing meanwhile, so these entries do not pass through it.
 
 use bytes::Bytes;
+use highwater_groups::deletion::Cause;
 use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
-use highwater_metadata::QueueRetention;
 use highwater_storage::EntryKind;
 use highwater_types::{Offset, OffsetRange, Term};
 
@@ -22,7 +22,8 @@ impl PartitionHandle {
 
     /// Returns the first offset whose record a queue group still needs.
     pub fn needed_by_queues(&self) -> Option<Offset> {
-        self.queues.done_below(&QueueRetention::Interest)
+        let held_from = self.queues.with_image(|image| image.held_from(Cause::Freeing));
+        (held_from < Offset::MAX).then_some(held_from)
     }
 
     /// Returns the committed state of the queues, for a standby.

@@ -80,7 +80,8 @@ impl Partition {
         queues: &QueueRetention,
         is_stream: bool,
     ) -> Result<(), ReplicaError> {
-        let (log, now) = (&self.handle.reader.log, self.clock.trusted());
+        let log = &self.handle.reader.log;
+        let now = self.clock.trusted();
         let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
         self.trim(
             self.handle.end_of_retention(policy, queues, is_stream, end_by, |boundary| boundary.next_offset).await,

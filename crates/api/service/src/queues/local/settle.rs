@@ -3,12 +3,12 @@
 use futures_util::{FutureExt, TryFutureExt};
 use highwater_groups::queue::command::{MoveError, SettleError};
 use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
-use highwater_groups::queue::{AckToken, Answer, Command, Entry, EntryState, Lease, Outcome, Settled};
+use highwater_groups::queue::{AckToken, Answer, Command, Entry, Lease, Outcome, Settled};
 use highwater_types::{FeatureLevel, Offset, OffsetRange, Timestamp};
 
 use super::{LocalQueue, Pending, from, mismatched};
 use crate::Result;
-use crate::queues::mover::DISCARDED;
+use crate::queues::mover::{DISCARDED, death_of};
 
 /// The most attempts to remove a message whose earlier outcome is being committed.
 const REMOVE_ROUNDS_MAX: usize = 20;
@@ -88,10 +88,7 @@ impl LocalQueue {
 
     /// Notes that all dead letters are discarded. The record precedes those of later commands.
     pub(super) async fn discard_dead(&self) -> Result<()> {
-        let death = |(offset, entry): (Offset, &Entry)| match entry.state {
-            EntryState::Dead { at, .. } => Some((offset, at)),
-            EntryState::Retry(_) | EntryState::Scheduled(_) => None,
-        };
+        let death = |dead: (Offset, &Entry)| death_of(dead).map(|death| (death.offset, death.at));
         let deaths = self.committed(|queue| queue.dead(from(Offset::ZERO)).filter_map(death).collect());
         self.note_copies(DISCARDED, deaths.unwrap_or_default()).await
     }

@@ -88,7 +88,8 @@ impl Round<'_> {
 
     /// Applies the topic's retention to the objects and then to the segments behind them, counting each record once.
     async fn end_of_retention(&self) -> Result<Option<Offset>> {
-        let (reader, now) = (&self.handle.reader, self.handle.clock.trusted());
+        let reader = &self.handle.reader;
+        let now = self.handle.clock.trusted();
         let (start, committed) = (reader.log_start(), *reader.committed.borrow());
         let as_segment = |span: &Span| SealedSegment {
             bytes: span.bytes,

@@ -20,7 +20,8 @@ pub(super) async fn until_idle() {
 impl Writer {
     /// Has every replica forget the expired keys, which would otherwise stay in its memory and checkpoint until the next key.
     pub(super) async fn expire_keys(&mut self) {
-        let (led, now) = (self.update_leadership(), self.clock.trusted());
+        let led = self.update_leadership();
+        let now = self.clock.trusted();
         let is_due = self.keys.lock().has_many_expired(now);
         if is_due && self.refusal(led).is_none() && self.reserve_in_log(0, framed_bytes(ENTRY_BYTES)).is_ok() {
             let accepted = self.accept_own(EntryKind::IdempotencyKey, KeyEntry::without_batch(now).encode());
@@ -30,7 +31,8 @@ impl Writer {
 
     /// Returns the place of the earlier batch with this key; `None` if the key is new.
     pub(super) fn check_key(&self, key: IdempotencyKey) -> Result<Option<Place>, AppendError> {
-        let (table, now) = (self.keys.lock(), self.clock.trusted());
+        let table = self.keys.lock();
+        let now = self.clock.trusted();
         let stored = table.get(&key.digest, now).map(|stored| (stored.key, Place::Stored(stored.base_offset)));
         let in_flight = || self.in_flight_keys.get(&key.digest).map(|(key, number)| (*key, Place::InFlight(*number)));
         match stored.or_else(in_flight) {
