@@ -10,14 +10,15 @@ use std::path::{Path, PathBuf};
 const ARROWS: &[(&str, &[&str])] = &[
     ("golden", &[]),
     ("types", &[]),
-    ("notation", &["types"]),
+    ("json", &[]),
+    ("notation", &["types", "json"]),
     ("net", &["types"]),
-    ("oidc", &["types", "net"]),
-    ("schemas", &["types", "notation", "runtime", "net"]),
+    ("oidc", &["types", "json", "net"]),
+    ("schemas", &["types", "json", "notation", "runtime", "net"]),
     ("storage", &["types"]),
     ("bucket", &["types", "net"]),
     ("tier", &["types", "bucket"]),
-    ("routing", &["types"]),
+    ("routing", &["types", "json"]),
     ("amqp-wire", &["routing"]),
     ("metadata", &["types", "routing"]),
     ("groups", &["types"]),
@@ -43,7 +44,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "service",
-        &["types", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"],
+        &[
+            "types", "json", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto",
+            "broker",
+        ],
     ),
     (
         "server",
@@ -66,8 +70,19 @@ const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-
 const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", "groups"];
 
 /// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
-const OF_FRONTS: &[&str] =
-    &["types", "notation", "runtime", "net", "routing", "amqp-wire", "definitions", "schemas", "proto", "service"];
+const OF_FRONTS: &[&str] = &[
+    "types",
+    "json",
+    "notation",
+    "runtime",
+    "net",
+    "routing",
+    "amqp-wire",
+    "definitions",
+    "schemas",
+    "proto",
+    "service",
+];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";
@@ -80,7 +95,7 @@ fn root() -> PathBuf {
 }
 
 /// Returns every source file of the tree that is not generated, by its path from the root.
-fn sources() -> BTreeMap<String, String> {
+pub(crate) fn sources() -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let mut folders: Vec<PathBuf> = ["crates", "tests", "fuzz"].iter().map(|name| root().join(name)).collect();
     while let Some(folder) = folders.pop() {

@@ -163,7 +163,7 @@ impl Keys {
     async fn discover(&self) -> Result<String, ProviderError> {
         let place = format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'));
         let described =
-            |text: bytes::Bytes| serde_json::from_slice::<Description>(&text).map_err(|error| error.to_string());
+            |text: bytes::Bytes| highwater_json::read::<Description>(&text).map_err(|error| error.to_string());
         let description = self.fetcher.get(&place).await.and_then(described);
         description.map(|found| found.jwks_uri).map_err(|reason| ProviderError::Keys { place, reason })
     }
@@ -185,7 +185,7 @@ fn parse(text: &[u8]) -> Result<KeySet, String> {
     }
 
     let text = text_file::decode(text).map_err(|error| error.to_string())?;
-    let Set { keys } = serde_json::from_str(&text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
+    let Set { keys } = highwater_json::read(&text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
     let known = keys.into_iter().filter_map(|key| serde_json::from_value::<Jwk>(key).ok());
     let signing = known.filter(|key| key.common.public_key_use != Some(PublicKeyUse::Encryption));
     let keys: KeySet =

@@ -65,7 +65,7 @@ impl Schema {
 
     fn add_text(&mut self, text: &str) -> Result<()> {
         // The parser limits the depth.
-        self.root = self.add(&serde_json::from_str(text).map_err(|error| error.to_string())?, "")?;
+        self.root = self.add(&highwater_json::read(text).map_err(|error| error.to_string())?, "")?;
         Ok(())
     }
 
@@ -172,7 +172,7 @@ impl Schema {
 
 /// Returns the full name of the type that a text defines.
 pub(crate) fn name_of(text: &str) -> Option<String> {
-    let json: Value = serde_json::from_str(text).ok()?;
+    let json: Value = highwater_json::read(text).ok()?;
     let name = json.get("name")?.as_str()?;
     match json.get("namespace").and_then(Value::as_str) {
         Some(namespace) if !namespace.is_empty() && !name.contains('.') => Some(format!("{namespace}.{name}")),

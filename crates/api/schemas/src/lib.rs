@@ -152,7 +152,7 @@ async fn run((name, schema): (String, Arc<Schema>), frame: Frame) -> Result<Deco
 
 fn json_text(bytes: &[u8]) -> Result<String> {
     check_depth(bytes)?;
-    serde_json::from_slice::<serde::de::IgnoredAny>(bytes).map_err(|error| error.to_string())?;
+    highwater_json::check(bytes).map_err(|error| error.to_string())?;
     // In JSON, line breaks only occur where a space means the same.
     Ok(String::from_utf8_lossy(bytes).replace(['\n', '\r'], " "))
 }

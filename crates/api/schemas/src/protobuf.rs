@@ -1,6 +1,7 @@
 //! Compiles `.proto` files, and writes their messages as JSON. Fields keep the names of the schema, and those without
 //! presence are shown with their defaults, so that a filter finds them.
 
+mod bounded;
 mod editions;
 mod known_imports;
 mod options;
@@ -98,8 +99,7 @@ impl Schema {
         let mut path = path.into_iter();
         let outer = self.0.messages().nth(path.next().unwrap_or(0));
         let kind = outer.and_then(|outer| path.try_fold(outer, |outer, index| outer.child_messages().nth(index)));
-        let message =
-            DynamicMessage::decode(kind.ok_or("it has no such message type")?, input).map_err(|it| it.to_string())?;
+        let message = bounded::decode(kind.ok_or("it has no such message type")?, input)?;
         let mut out = Writer::default();
         write_message(&message, &mut out).map(|()| out.text)
     }

@@ -194,7 +194,7 @@ impl Registry {
         // Escapes make the answer larger than its schema.
         let body = Limited::new(answer.into_body(), 2 * TEXT_BYTES_MAX).collect().await;
         let body = body.map_err(|error| Failure(error.to_string(), true))?.to_bytes();
-        serde_json::from_slice(&body)
+        highwater_json::read(&body)
             .map_err(|error| Failure(format!("its answer is not that of a registry: {error}"), false))
     }
 }

@@ -102,6 +102,8 @@ budgets! {
     HttpRequests "http_requests" = |_| a_quarter_beyond(16 * MIB);
     /// The same for Kafka's protocol.
     KafkaRequests "kafka_requests" = |_| a_quarter_beyond(64 * MIB);
+    /// What large requests without records may become when they are decoded, until they are answered.
+    DecodedRequests "decoded_requests" = |_| ByteBudget::with_share(96 * MIB, 64 * MIB);
     /// Bodies that name an existing access key, until their signature is verified. Each level leaves room for the largest.
     SignedBodies "signed_bodies" = |_| ByteBudget::with_share(32 * MIB, 24 * MIB);
     /// The part of these that names one key from one address.

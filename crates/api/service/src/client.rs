@@ -35,7 +35,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_metadata::Access;
-use highwater_runtime::admission::{ByteBudget, Holder};
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_types::{Operation, ResourceKind};
 
@@ -47,6 +47,9 @@ pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
 use crate::Budget;
 use crate::service::Service;
+
+/// Usual requests stay below this, so they never wait behind large ones.
+const UNCOUNTED_DECODED_BYTES_MAX: usize = 256 << 10;
 
 /// An argument as a front has decoded it, or what is wrong with it. The operation returns that error only after it has
 /// checked the permission, so that a client without it is always refused as such, and the audit records the attempt.
@@ -79,6 +82,16 @@ impl Client {
     /// Returns the client's share of a budget.
     pub fn budget(&self, budget: Budget) -> ByteBudget {
         self.0.budget(budget)
+    }
+
+    /// Waits for the memory that a request may take once it is decoded. The front keeps the permit until it has the answer.
+    pub async fn admit_decoded(&self, bytes: usize) -> crate::Result<Option<BytePermit>> {
+        // The first node has counted a forwarded call. Counted twice, the calls of two nodes could wait for each other.
+        let is_forwarded = self.user().is_none() && !self.0.may_ask_others();
+        if bytes <= UNCOUNTED_DECODED_BYTES_MAX || is_forwarded {
+            return Ok(None);
+        }
+        Ok(Some(self.budget(Budget::DecodedRequests).acquire(bytes.min(highwater_json::TREE_BYTES_MAX)).await?))
     }
 
     /// Checks that the client may publish to a topic, for a front that knows the topic before it reads the messages.

@@ -56,6 +56,17 @@ pub(crate) enum Cause {
     Unreadable,
 }
 
+/// Leaves out the middle of a message that quotes a huge part of its request.
+fn shortened(message: String) -> String {
+    const END_BYTES: usize = 4 << 10;
+    if message.len() <= 3 * END_BYTES {
+        return message;
+    }
+    let (start, _) = message.split_at(message.floor_char_boundary(END_BYTES));
+    let (_, end) = message.split_at(message.floor_char_boundary(message.len() - END_BYTES));
+    format!("{start}…{end}")
+}
+
 impl ApiError {
     /// Returns whether a write was refused for what is in its records, so that others may succeed.
     pub(crate) const fn is_of_records(&self) -> bool {
@@ -67,7 +78,7 @@ impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {
             code,
-            message: message.into(),
+            message: shortened(message.into()),
             valid: None,
             leader: None,
             leader_address: None,

@@ -1,8 +1,11 @@
 //! The JSON form of bytes and headers: a string if bytes are valid UTF-8, otherwise `{"base64":"…"}`, so that a reader can
 //! tell the two apart. Also what counts as JSON.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use highwater_json::Shape;
 use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 
@@ -28,13 +31,14 @@ pub fn serialize_headers<'a, S: Serializer>(
     headers: impl Iterator<Item = (&'a str, Option<&'a [u8]>)> + Clone,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
+    let mut by_name = BTreeMap::<&str, Vec<_>>::new();
+    for (name, value) in headers.clone() {
+        by_name.entry(name).or_default().push(value.map(TextOrBase64));
+    }
     let mut map = serializer.serialize_map(None)?;
-    for (index, (name, _)) in headers.clone().enumerate() {
-        if headers.clone().take(index).any(|(earlier, _)| earlier == name) {
-            continue;
-        }
-        let same = headers.clone().filter(|(other, _)| *other == name);
-        match same.map(|(_, value)| value.map(TextOrBase64)).collect::<Vec<_>>().as_slice() {
+    for (name, _) in headers {
+        let Some(values) = by_name.remove(name) else { continue };
+        match values.as_slice() {
             [value] => map.serialize_entry(name, value)?,
             values => map.serialize_entry(name, values)?,
         }
@@ -58,16 +62,7 @@ pub fn check_depth(json: &[u8]) -> Result<(), String> {
     if json.len() <= 2 * DEPTH_MAX {
         return Ok(());
     }
-    let (mut depth, mut deepest, mut is_in_string, mut bytes) = (0_usize, 0, false, json.iter());
-    while let Some(byte) = bytes.next() {
-        match (byte, is_in_string) {
-            (b'"', _) => is_in_string = !is_in_string,
-            (b'\\', true) => _ = bytes.next(),
-            (b'[' | b'{', false) => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
-            (b']' | b'}', false) => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-    }
+    let deepest = Shape::of(json).depth;
     match deepest <= DEPTH_MAX {
         true => Ok(()),
         false => {

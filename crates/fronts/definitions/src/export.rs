@@ -100,5 +100,5 @@ pub fn binding_json(it: &v1::Binding) -> Value {
 
 /// Reads arguments or settings as `highwater.v1` has them.
 pub fn parsed(arguments: &str) -> Map<String, Value> {
-    serde_json::from_str(arguments).unwrap_or_default()
+    highwater_json::read_large(arguments).unwrap_or_default()
 }

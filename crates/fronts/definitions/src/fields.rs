@@ -17,10 +17,19 @@ pub struct Fields(pub(super) Map<String, Value>);
 impl Fields {
     /// Reads an object in UTF-8 or UTF-16.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
+        Self::parse_with(bytes, |text| highwater_json::read(text))
+    }
+
+    /// Does the same for a file of definitions, which only an administrator can send.
+    pub(super) fn parse_file(bytes: &[u8]) -> Result<Self> {
+        Self::parse_with(bytes, |text| highwater_json::read_large(text))
+    }
+
+    fn parse_with(bytes: &[u8], read: fn(&str) -> serde_json::Result<Map<String, Value>>) -> Result<Self> {
         let invalid =
             |why: &dyn std::fmt::Display| ApiError::invalid(format!("not_json: expected a JSON object: {why}"));
         let text = text_file::decode(bytes).map_err(|error| invalid(&error))?;
-        serde_json::from_str(&text).map(Self).map_err(|error| invalid(&error))
+        read(&text).map(Self).map_err(|error| invalid(&error))
     }
 
     /// Returns the exchange that the fields describe.
@@ -101,7 +110,7 @@ impl Fields {
 
     /// Reads a number, which `rabbitmqadmin` sends as a string.
     pub(super) fn integer<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>> {
-        let read = |value: &Value| value.as_str().map_or_else(|| value.to_string().parse(), str::parse).ok();
+        let read = |value: &Value| value.as_str().map_or_else(|| value.to_string().parse::<T>(), str::parse).ok();
         let invalid = || ApiError::invalid(format!("'{name}' must be an integer within its range"));
         self.0.get(name).filter(|value| !value.is_null()).map(|value| read(value).ok_or_else(invalid)).transpose()
     }
@@ -120,7 +129,7 @@ impl Fields {
     /// Reads a switch, which `rabbitmqadmin` sends as a string.
     fn flag(&self, name: &str) -> Result<bool> {
         let Some(value) = self.0.get(name).filter(|value| !value.is_null()) else { return Ok(false) };
-        let flag = value.as_bool().or_else(|| value.as_str()?.parse().ok());
+        let flag = value.as_bool().or_else(|| value.as_str()?.parse::<bool>().ok());
         flag.ok_or_else(|| ApiError::invalid(format!("'{name}' must be true or false")))
     }
 

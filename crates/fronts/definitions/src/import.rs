@@ -44,7 +44,7 @@ fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Res
     if request.json.len() > FILE_BYTES_MAX {
         return Err(ApiError::invalid(format!("definitions may have {FILE_BYTES_MAX} bytes; split the file")));
     }
-    let mut file = Fields::parse(&request.json)?;
+    let mut file = Fields::parse_file(&request.json)?;
     let mut reader = Reader { rehearsal, vhost: request.vhost, skipped: Default::default(), faults: Vec::new() };
     reader.section(&mut file, "vhosts", Reader::vhost);
     if reader.rehearsal.has_policies() {

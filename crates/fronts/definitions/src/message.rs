@@ -122,7 +122,7 @@ pub fn message_json(Delivery { message, is_redelivered, .. }: &Delivery, left: u
 }
 
 fn properties_json(mut it: Properties) -> Map<String, Value> {
-    let headers = it.headers.as_ref().and_then(|headers| serde_json::from_str(&text_of(headers)).ok());
+    let headers = it.headers.as_ref().and_then(|headers| highwater_json::read(&text_of(headers)).ok());
     let others =
         [headers, it.delivery_mode.map(Value::from), it.priority.map(Value::from), it.timestamp.map(Value::from)];
     let texts = texts(&mut it).map(|(name, text)| (name, text.as_deref().map(|it| String::from_utf8_lossy(it).into())));

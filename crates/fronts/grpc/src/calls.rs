@@ -20,6 +20,8 @@ use crate::wire::{self, Encoded, Message, encode, encode_read, one_message, unkn
 use crate::{Grpc, deadline, plain_records};
 
 const PRODUCE: &str = "/highwater.v1.ProduceService/Produce";
+/// An empty message in a list has two bytes, and up to 128 when it is decoded.
+const DECODED_GROWTH: usize = 64;
 
 /// Decodes the one request of a call, and returns its encoded answer.
 type Call = for<'a> fn(&'a Client, Bytes) -> Result<BoxFuture<'a, Result<Encoded>>>;
@@ -58,7 +60,10 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
         } else {
             grpc.control_messages(&client)
         };
-        let answer = call(&client, one_message(body, limits).await?.bytes)?;
+        let Message { bytes, permit } = one_message(body, limits).await?;
+        let _decoded = client.admit_decoded(bytes.len() * DECODED_GROWTH).await?;
+        drop(permit);
+        let answer = call(&client, bytes)?;
         counted(answer.await?, path, &grpc.resources, &client).await?
     };
     Ok(wire::single(&grpc.resources, answer))

@@ -11,21 +11,23 @@ const PARTS_MAX: usize = 65_536;
 /// Rejects a message whose plain records would be far larger in memory than on the wire, before they are decoded.
 pub(super) fn check(message: &[u8]) -> Result<()> {
     let mut parts = 0;
-    each_field(message, REQUEST_RECORDS_TAG, &mut |plain| {
+    let mut count = || {
+        parts += 1;
+        if parts > PARTS_MAX { Err(Fault::TooMany) } else { Ok(()) }
+    };
+    let counted = each_field(message, REQUEST_RECORDS_TAG, &mut |plain| {
         each_field(plain, PLAIN_RECORD_TAG, &mut |record| {
-            parts += 1;
-            each_field(record, RECORD_HEADER_TAG, &mut |_header| {
-                parts += 1;
-                Ok(())
-            })
+            count()?;
+            each_field(record, RECORD_HEADER_TAG, &mut |_header| count())
         })
+    });
+    counted.map_err(|fault| match fault {
+        Fault::Malformed => ApiError::invalid("invalid produce request: a field is longer than its message"),
+        Fault::TooMany => {
+            let message = format!("request exceeds the limit of {PARTS_MAX} records and headers: split it");
+            ApiError::new(ErrorCode::BatchTooLarge, message)
+        }
     })
-    .map_err(|Malformed| ApiError::invalid("invalid produce request: a field is longer than its message"))?;
-    if parts > PARTS_MAX {
-        let message = format!("request with {parts} records and headers exceeds the limit of {PARTS_MAX}: split it");
-        return Err(ApiError::new(ErrorCode::BatchTooLarge, message));
-    }
-    Ok(())
 }
 
 /// The field numbers of `ProduceRequest.records`, `PlainRecords.records` and `Record.headers`.
@@ -33,25 +35,24 @@ const REQUEST_RECORDS_TAG: u32 = 6;
 const PLAIN_RECORD_TAG: u32 = 1;
 const RECORD_HEADER_TAG: u32 = 5;
 
-/// The message is not valid protobuf.
 #[derive(Debug)]
-struct Malformed;
+enum Fault {
+    /// The message is not valid protobuf.
+    Malformed,
+    TooMany,
+}
 
 /// Calls `each` with the bytes of each field that has this tag.
-fn each_field(
-    mut message: &[u8],
-    tag: u32,
-    each: &mut dyn FnMut(&[u8]) -> Result<(), Malformed>,
-) -> Result<(), Malformed> {
+fn each_field(mut message: &[u8], tag: u32, each: &mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Result<(), Fault> {
     while !message.is_empty() {
-        let (found, wire_type) = decode_key(&mut message).map_err(|_| Malformed)?;
+        let (found, wire_type) = decode_key(&mut message).map_err(|_| Fault::Malformed)?;
         if found != tag || wire_type != WireType::LengthDelimited {
-            skip_field(wire_type, found, &mut message, DecodeContext::default()).map_err(|_| Malformed)?;
+            skip_field(wire_type, found, &mut message, DecodeContext::default()).map_err(|_| Fault::Malformed)?;
             continue;
         }
-        let length = decode_varint(&mut message).map_err(|_| Malformed)?;
-        let length = usize::try_from(length).map_err(|_| Malformed)?;
-        let (field, rest) = message.split_at_checked(length).ok_or(Malformed)?;
+        let length = decode_varint(&mut message).map_err(|_| Fault::Malformed)?;
+        let length = usize::try_from(length).map_err(|_| Fault::Malformed)?;
+        let (field, rest) = message.split_at_checked(length).ok_or(Fault::Malformed)?;
         each(field)?;
         message = rest;
     }

@@ -41,7 +41,9 @@ pub(crate) async fn with_messages(client: &Client, body: Body) -> Result<(Bytes,
 /// Reads any other body.
 pub(crate) async fn small(client: &Client, body: Body) -> Result<Bytes> {
     let reading = Reading::new(body, CONTROL_BYTES_MAX, client.context.resources.client_timeout)?;
-    Ok(reading.within(&client.budget(Budget::HttpRequests)).await?.0)
+    let (bytes, _permit) = reading.within(&client.budget(Budget::HttpRequests)).await?;
+    client.admit_body(&bytes).await?;
+    Ok(bytes)
 }
 
 /// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.

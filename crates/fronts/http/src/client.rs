@@ -1,12 +1,14 @@
 //! The client of a request: its handle to the service, and what all requests share.
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use futures_util::future::BoxFuture;
+use highwater_json::Shape;
 use highwater_proto::v1;
+use highwater_runtime::admission::BytePermit;
 use highwater_service::front::Task;
 use highwater_service::{ApiError, Result};
 use highwater_types::ErrorCode;
@@ -27,6 +29,8 @@ pub(crate) struct Client {
     pub(crate) path_prefix: Arc<str>,
     /// The address of the port for a browser that uses the console; otherwise empty.
     pub(crate) base_url: String,
+    /// The memory of the decoded body. The gate keeps it until the request is answered.
+    pub(crate) decoded_body: Arc<OnceLock<BytePermit>>,
 }
 
 impl Deref for Client {
@@ -49,6 +53,17 @@ impl Client {
     /// Has the front for SQS and SNS do something.
     pub(crate) fn manage(&self, task: Task) -> BoxFuture<'static, Result<Vec<(String, String)>>> {
         self.context.signed.manage(self.service.clone(), task, self.base_url.clone())
+    }
+
+    /// Waits for the memory that a body takes once it is decoded. A form is measured by its length alone.
+    pub(crate) async fn admit_body(&self, body: &[u8]) -> Result<()> {
+        const FORM_GROWTH: usize = 64;
+        let bytes =
+            if body.starts_with(b"{") { body.len() + Shape::of(body).tree_bytes } else { body.len() * FORM_GROWTH };
+        if let Some(permit) = self.admit_decoded(bytes).await? {
+            self.decoded_body.get_or_init(|| permit);
+        }
+        Ok(())
     }
 
     pub(crate) fn of(head: &Parts) -> Result<Self, Problem> {

@@ -210,11 +210,13 @@ impl Gate {
         let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
         let host = caller.forwarded_host.or_else(|| head.headers.get(header::HOST)?.to_str().ok());
         let base_url = host.filter(|_| area == Area::Console).map(|host| caller.site.url(host)).unwrap_or_default();
+        let decoded_body = Arc::default();
         head.extensions.insert(Client {
             service: service.clone(),
             context,
             path_prefix: Arc::clone(&caller.site.prefix),
             base_url,
+            decoded_body: Arc::clone(&decoded_body),
         });
         let body = body::decoded(&head.headers, body)?;
         let response = match area {

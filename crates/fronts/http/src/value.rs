@@ -38,7 +38,7 @@ impl<'a> Value<'a> {
         let may_be_json =
             is_json(content_type) || (content_type.is_empty() && text.trim_start().starts_with(['{', '[']));
         if may_be_json
-            && let Ok(json) = serde_json::from_str(text)
+            && let Ok(json) = highwater_json::raw(text)
             && check_depth(bytes).is_ok()
         {
             return Self::Json(json);

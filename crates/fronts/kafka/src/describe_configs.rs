@@ -6,6 +6,7 @@ use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::fault::cluster_refusal;
+use super::repeated::distinct;
 use super::wire::{Malformed, Reader, Writer};
 use super::{group_configs, node_settings};
 
@@ -14,6 +15,7 @@ pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 pub(super) const GROUP: i8 = 32;
 
+#[derive(Clone, PartialEq, Eq, Hash)]
 struct Resource {
     kind: i8,
     name: String,
@@ -104,7 +106,7 @@ fn read(body: &mut Reader, version: i16) -> Result<(Vec<Resource>, bool), Malfor
     let _synonyms = body.bool()?;
     let is_documented = if version >= 3 { body.bool()? } else { false };
     body.tags()?;
-    Ok((resources, is_documented))
+    Ok((distinct(resources), is_documented))
 }
 
 fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refusal> {

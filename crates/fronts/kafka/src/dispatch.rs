@@ -1,10 +1,12 @@
 //! Calls the module of a request's API.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_runtime::admission::BytePermit;
+use highwater_service::{COPIED_BELOW_BYTES, holding};
 
 use super::api::Api;
-use super::call::{BadRequest, Call, Pending};
+use super::call::{BadRequest, Call, Outcome, Pending};
 use super::context::Context;
 use super::fetch::SessionSlot;
 use super::wire::{Malformed, Writer};
@@ -15,6 +17,9 @@ use super::{
     list_config_resources, list_offsets, list_partition_reassignments, metadata, offset_for_leader_epoch, produce,
     quotas, scram_credentials, share, transactions,
 };
+
+/// An element of four bytes takes about 512 with its result.
+const DECODED_GROWTH: usize = 128;
 
 /// The sessions that end with a connection.
 #[derive(Default)]
@@ -34,9 +39,36 @@ pub(super) async fn accept(
         return Ok(produce::accept(call, permit, context).await?);
     }
     let envelope = call.envelope();
+    if is_of_consumers(call.api) {
+        return Ok(Pending::Ready(envelope.seal(answer(call, context, sessions).await?)));
+    }
+    let Ok(_decoded) = context.client.admit_decoded(call.body.unread_bytes() * DECODED_GROWTH).await else {
+        return Ok(Pending::Ready(Outcome::Close));
+    };
     let body = answer(call, context, sessions).await?;
     drop(permit);
-    Ok(Pending::Ready(envelope.seal(body)))
+    Ok(Pending::Ready(counted(envelope.seal(body), context).await))
+}
+
+/// These wait for records or for each other, so they must not keep other requests waiting. Fetches count their own answers.
+const fn is_of_consumers(api: Api) -> bool {
+    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
+}
+
+/// Counts a large answer to a user as memory of readers, until it is sent.
+async fn counted(outcome: Outcome, context: &Context) -> Outcome {
+    let Outcome::Answer(mut pieces) = outcome else { return outcome };
+    let bytes = pieces.iter().map(Bytes::len).sum();
+    if bytes >= COPIED_BELOW_BYTES
+        && let Some(holder) = context.client.holder()
+        && let Some(last) = pieces.pop()
+    {
+        let Ok(permit) = context.front.reader_memory.share_of(Some(holder)).acquire(bytes).await else {
+            return Outcome::Close;
+        };
+        pieces.push(holding(last, permit));
+    }
+    Outcome::Answer(pieces)
 }
 
 type Answer<'a> = BoxFuture<'a, Result<Writer, Malformed>>;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_net::{LogOnce, Port, Trust};
+use highwater_service::ReaderMemory;
 use highwater_service::front::{Connection, Front, Protocol, Resources, Throttling};
 
 use crate::connection;
@@ -53,6 +54,7 @@ pub(crate) struct Kafka {
     /// Counts fetches, so that partitions take turns at being read first.
     pub(crate) turns: AtomicUsize,
     pub(crate) fetch_sessions: SessionLimits,
+    pub(crate) reader_memory: ReaderMemory,
     pub(crate) logged: Logged,
 }
 
@@ -73,6 +75,7 @@ pub fn front(mut options: Options, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Kafka {
         options,
         turns: AtomicUsize::new(0),
+        reader_memory: resources.reader_memory.clone(),
         fetch_sessions: SessionLimits::of(&resources.budgets),
         logged: Logged::default(),
     })

@@ -10,6 +10,7 @@ use super::context::{Broker, Context, node_number, partition_number};
 use super::error::{KafkaCode, Refusal, code_of};
 use super::fault::topic_id_refusal;
 use super::operations::{of_cluster, of_topic};
+use super::repeated::distinct;
 use super::wire::{Malformed, Reader, Writer};
 
 /// Kafka's internal topics. They are never created automatically: tools request them, and would take an empty topic for
@@ -19,6 +20,7 @@ const OF_KAFKA: [&str; 4] = ["__cluster_metadata", "__consumer_offsets", "__shar
 const NO_ID: TopicId = TopicId::from_bytes([0; 16]);
 
 /// A topic in the request.
+#[derive(Clone, PartialEq, Eq, Hash)]
 struct TopicKey {
     id: TopicId,
     name: Option<String>,
@@ -93,6 +95,7 @@ async fn find(request: MetadataRequest, context: &Context) -> Vec<TopicResult> {
     };
     // With an id, the name in the request is meaningless.
     keys.iter_mut().filter(|key| key.id != NO_ID).for_each(|key| key.name = None);
+    let keys = distinct(keys);
     let may_create = request.may_create && context.front.options.auto_create_topics;
     let is_creatable = |name: &String| may_create && !OF_KAFKA.contains(&name.as_str());
     let creatable =

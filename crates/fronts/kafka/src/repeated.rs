@@ -1,6 +1,6 @@
-//! Finds items that a request names more than once. They get one refusal, and nothing is done for them.
+//! Finds items that a request names more than once. A change of such an item is refused, and a description is given once.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
 use super::error::{KafkaCode, Refusal};
@@ -29,6 +29,13 @@ pub(super) fn take_repeated<T, K: Eq + Hash + Clone>(items: &mut Vec<T>, name: i
         false
     });
     repeated
+}
+
+/// Keeps the first of equal items. Otherwise a few bytes could ask for a large description thousands of times.
+pub(super) fn distinct<T: Eq + Hash + Clone>(mut items: Vec<T>) -> Vec<T> {
+    let mut seen = HashSet::new();
+    items.retain(|item| seen.insert(item.clone()));
+    items
 }
 
 /// Returns the refusal for such an item.

@@ -43,7 +43,8 @@ impl Call<'_> {
     }
 
     fn group(&self, key: &[u8], group: &[u8], consumer: Option<&[u8]>) -> Result<Group> {
-        Ok(self.stream(key)?.group(&names::escape(group), consumer.map(names::escape).as_deref())?)
+        let consumer = consumer.map(|name| names::checked("consumer", name)).transpose()?;
+        Ok(self.stream(key)?.group(&names::checked("group", group)?, consumer.as_deref())?)
     }
 
     /// Checks the number of words behind a subcommand.

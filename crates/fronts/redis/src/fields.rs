@@ -18,10 +18,11 @@ use highwater_service::streams::{Entries, Entry};
 use highwater_types::queue::headers::REPLAYED;
 use highwater_types::record_id::ID_HEADER;
 use serde::Deserialize;
-use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
 
 use crate::args::Args;
 use crate::codec::{Bounds, Decoder};
+use crate::limits::COMMAND;
 use crate::reply::Reply;
 
 const HEADER: &str = "redis.fields";
@@ -84,6 +85,9 @@ impl<'de> Visitor<'de> for Words {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut words = Vec::new();
         while let Some((name, value)) = map.next_entry()? {
+            if words.len() >= COMMAND.words {
+                return Err(A::Error::custom("no command can have written so many fields"));
+            }
             words.extend([name, value]);
         }
         Ok(words)
@@ -101,7 +105,7 @@ fn write_encoded(reply: &mut Reply, record: &v1::Record) -> Option<()> {
         }
         RESP if value.starts_with(b"*") => {
             // Another protocol may have written it, so it is checked before a client gets it.
-            let bounds = Bounds { words: value.len(), bytes: value.len() };
+            let bounds = Bounds { words: COMMAND.words, bytes: value.len() };
             let array = Decoder::default().next(&mut BytesMut::from(value), bounds).ok()??;
             (array.frame.len() == value.len() && array.word_count().is_multiple_of(2))
                 .then(|| reply.bytes.extend_from_slice(value))?;
@@ -167,7 +171,7 @@ mod tests {
         ];
         for (words, stored) in cases {
             let mut input = BytesMut::from(&array(&[&[&b"XADD"[..]], words].concat())[..]);
-            let command = Decoder::default().next(&mut input, crate::limits::COMMAND).unwrap().unwrap();
+            let command = Decoder::default().next(&mut input, COMMAND).unwrap().unwrap();
             let (value, header) = encode(Args::of(&command));
             assert_eq!(value, stored);
             assert_eq!(shown(&value, header.map(|(_, format)| format)), array(words));

@@ -45,12 +45,20 @@ fn split_database(name: &str) -> Option<(&str, &str)> {
     (!number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())).then_some((number, rest))
 }
 
+/// Returns the text for the name of a key, a group or a consumer, which is up to three times as long.
+pub(crate) fn checked(what: &str, name: &[u8]) -> Result<String> {
+    if name.len() > KEY_BYTES_MAX {
+        return Err(Error::new(format!(
+            "ERR the {what} has {} bytes, and no name may exceed {KEY_BYTES_MAX}",
+            name.len()
+        )));
+    }
+    Ok(escape(name))
+}
+
 /// Returns the name of the stream for a key.
 pub(crate) fn of_key(database: i64, key: &[u8]) -> Result<String> {
-    if key.len() > KEY_BYTES_MAX {
-        return Err(Error::new(format!("ERR the key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len())));
-    }
-    let name = escape(key);
+    let name = checked("key", key)?;
     Ok(match (database, split_database(&name)) {
         (0, None) => name,
         (0, Some((number, rest))) => format!("db{number}%2E{rest}"),

@@ -9,6 +9,7 @@ mod tests;
 
 use std::cell::OnceCell;
 
+use highwater_json::read_large;
 use serde_json::{Map, Value as Json};
 
 use self::condition::{Condition, OPERATORS};
@@ -47,7 +48,7 @@ impl<'a> Content<'a> {
 
     /// Returns the content of a message of which only the headers are known.
     pub(crate) fn of_headers(headers: Option<&Table>) -> Self {
-        Self::new(headers.and_then(|headers| headers.to_string().parse().ok()).unwrap_or_default(), "")
+        Self::new(headers.and_then(|headers| highwater_json::read(&headers.to_string()).ok()).unwrap_or_default(), "")
     }
 }
 
@@ -91,7 +92,7 @@ impl Filter {
 
 /// JSON allows half a surrogate pair, which JavaScript writes for a text that was cut inside an emoji. The parser does not.
 fn parse_body(text: &str) -> Json {
-    text.parse().or_else(|_| without_lone_surrogates(text).parse()).unwrap_or_default()
+    read_large(text).or_else(|_| read_large(&without_lone_surrogates(text))).unwrap_or_default()
 }
 
 fn without_lone_surrogates(mut text: &str) -> String {
@@ -127,7 +128,7 @@ impl Rule {
         if text.len() > POLICY_BYTES_MAX {
             return Err(format!("Filter policy can not be larger than {POLICY_BYTES_MAX} bytes"));
         }
-        let rule = match text.parse().map_err(|error| unparsed(text, &error))? {
+        let rule = match read_large(text).map_err(|error| unparsed(text, &error))? {
             Json::Object(object) if object.is_empty() => Self(Vec::new()),
             Json::Object(object) => Self::parse(&object, may_nest)
                 .map_err(|fault| faults::located(&Json::Object(object.clone()).to_string(), fault))?,

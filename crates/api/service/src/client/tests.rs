@@ -66,7 +66,8 @@ const FOR_EVERYBODY: [&str; 29] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 14] = [
+const NO_OPERATIONS: [&str; 15] = [
+    "admit_decoded",
     "broadcast",
     "charge_requests",
     "stream_named",

@@ -48,7 +48,7 @@ impl Shared {
         if !bool::from(self.session_signature(content).as_bytes().ct_eq(signature.as_bytes())) {
             return None;
         }
-        let session: ConsoleSession = serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
+        let session: ConsoleSession = highwater_json::read(&BASE64_URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
         let expires_at = Timestamp::from_ms(session.expires_at_ms);
         let by = session.password_id.map(Proof::Password).or(session.token.map(Proof::Token));
         let login = Login::User { name: session.user.into(), by: by.unwrap_or(Proof::External(Some(expires_at))) };

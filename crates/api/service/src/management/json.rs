@@ -23,13 +23,13 @@ fn json_of(value: &Value) -> Json {
         Value::Table(table) => object_of(table),
         Value::F32(bits) => f64::from(f32::from_bits(*bits)).into(),
         Value::F64(bits) => f64::from_bits(*bits).into(),
-        _ => value.to_string().parse().unwrap_or_default(),
+        _ => highwater_json::read(&value.to_string()).unwrap_or_default(),
     }
 }
 
 /// Reads the arguments or the headers of a request, which `what` names.
 pub fn table_of(what: &str, text: &str) -> Result<Table> {
-    let object = serde_json::from_str(if text.is_empty() { "{}" } else { text });
+    let object = highwater_json::read(if text.is_empty() { "{}" } else { text });
     let object = object.map_err(|error| ApiError::invalid(format!("the {what} are not a JSON object: {error}")))?;
     entries_of(object).filter(Table::is_encodable).ok_or_else(|| {
         ApiError::invalid(format!(

@@ -69,6 +69,7 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::GrpcRequests => (&[GrpcMessage("/highwater.v1.ReadService/Read", MIB / 4)], 2 * MIB, user),
         Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
         Budget::KafkaRequests => (&[KafkaRequest(3, 2 * MIB)], ALL, user),
+        Budget::DecodedRequests => (&[DenseJson], 0, user),
         Budget::SignedBodies => (&[SqsBody(Some(2))], ALL, address),
         Budget::BodiesOfKey => (&[SqsBody(Some(1))], ALL, address.part(&keys[0])),
         Budget::StrangersBodies => (&[SqsBody(None)], ALL, address),

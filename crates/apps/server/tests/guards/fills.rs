@@ -39,6 +39,7 @@ pub(super) enum Fill {
     QueuedMessage(usize),
     /// The same in a transaction.
     UncommittedMessage(usize),
+    DenseJson,
     UnreadAnswers,
     RemoteRead,
     RemoteReadStream,
@@ -77,6 +78,7 @@ impl Fill {
         let connection: Box<dyn Any> = match self {
             Self::HttpBody(..)
             | Self::SqsBody(_)
+            | Self::DenseJson
             | Self::UnreadAnswers
             | Self::RemoteRead
             | Self::HttpConnection
@@ -141,6 +143,10 @@ impl Fill {
                 key.map_or("nobody", |keys| &held.keys[held.connections.len() % keys]),
                 "x".repeat(40_000),
             ),
+            Self::DenseJson => {
+                let body = json!({"name": vec![0; 10_000]}).to_string();
+                format!("POST /v1/topics {head}{login}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+            }
             Self::UnreadAnswers => get(&format!("/v1/topics/{TOPIC}/0/messages?from=0")).repeat(16),
             Self::RemoteRead => get(&format!("/v1/topics/{STREAM}/0/messages?from=0")),
             Self::WrongPassword => format!("GET /v1/topics {head}{}\r\n\r\n", basic(GREEDY, "wrong")),

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::str::FromStr;
 
+use highwater_json::View;
 use serde_json::Value;
 
 use super::ConditionError;
@@ -33,13 +34,13 @@ enum Part {
     Field(Vec<String>),
 }
 
-/// A record, as conditions see it. Its value is parsed at most once.
+/// A record, as conditions see it. Its value is checked at most once.
 #[derive(Debug)]
 pub struct RecordParts<'a> {
     key: Option<&'a [u8]>,
     value: Option<&'a [u8]>,
     headers: Vec<(&'a str, Option<&'a [u8]>)>,
-    json: OnceCell<Option<Value>>,
+    json: OnceCell<Option<View<'a>>>,
 }
 
 impl<'a> RecordParts<'a> {
@@ -56,8 +57,8 @@ impl<'a> RecordParts<'a> {
         Self::new(record.key.as_deref(), record.value.as_deref(), headers)
     }
 
-    fn json(&self) -> Option<&Value> {
-        self.json.get_or_init(|| serde_json::from_slice(self.value?).ok()).as_ref()
+    fn json(&self) -> Option<View<'a>> {
+        *self.json.get_or_init(|| View::of(self.value?))
     }
 }
 
@@ -148,19 +149,25 @@ impl RecordTest {
         })
     }
 
-    fn holds_at(&self, json: &Value, path: &[String]) -> bool {
-        match (json, path.split_first()) {
-            (Value::Array(items), next) => {
-                match next.and_then(|(name, rest)| Some((name.parse::<usize>().ok()?, rest))) {
-                    Some((index, rest)) => items.get(index).is_some_and(|item| self.holds_at(item, rest)),
-                    None => items.iter().any(|item| self.holds_at(item, path)),
-                }
+    fn holds_at(&self, json: View<'_>, path: &[String]) -> bool {
+        match path.split_first() {
+            Some((name, rest)) if !json.is_list() => json.field(name).is_some_and(|field| self.holds_at(field, rest)),
+            None if !json.is_list() => self.holds_for(json.text()),
+            Some((name, rest)) if let Ok(wanted) = name.parse::<usize>() => {
+                json.has_item(&mut |index, item| index == wanted && self.holds_at(item, rest))
             }
-            (_, Some((name, rest))) => json.get(name).is_some_and(|field| self.holds_at(field, rest)),
-            (Value::String(text), None) => self.operand.matches(text, Kind::Text),
-            (Value::Number(number), None) => self.operand.matches(&number.to_string(), Kind::Number),
-            (Value::Object(_), None) => self.operand.matches(&json.to_string(), Kind::Object),
-            (Value::Bool(_) | Value::Null, None) => self.operand.matches(&json.to_string(), Kind::Constant),
+            _ => json.has_item(&mut |_, item| self.holds_at(item, path)),
+        }
+    }
+
+    /// Compares a value that is no list. One that cannot be read, such as a huge object, is compared as it is written.
+    fn holds_for(&self, json: &str) -> bool {
+        match highwater_json::read(json) {
+            Ok(Value::String(text)) => self.operand.matches(&text, Kind::Text),
+            Ok(Value::Number(number)) => self.operand.matches(&number.to_string(), Kind::Number),
+            Ok(Value::Bool(_) | Value::Null) => self.operand.matches(json, Kind::Constant),
+            Ok(object) => self.operand.matches(&object.to_string(), Kind::Object),
+            Err(_) => self.operand.matches(json, Kind::Object),
         }
     }
 }

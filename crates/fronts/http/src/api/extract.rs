@@ -74,16 +74,24 @@ pub(crate) fn parse_form<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     serde_path_to_error::deserialize(fields).map_err(|error| Problem::invalid(error.to_string()))
 }
 
-/// Reads a body of JSON. No body means an empty object.
+/// Reads a body of JSON.
 pub(super) fn parse_json<'a, T: Deserialize<'a>>(head: &Parts, bytes: &'a [u8]) -> Result<T> {
+    let json = json_of(head, bytes)?;
+    highwater_json::read(json).map_err(|error| invalid_body(json, &error))
+}
+
+/// Returns the text of a body that has to be JSON. No body means an empty object.
+pub(super) fn json_of<'a>(head: &Parts, bytes: &'a [u8]) -> Result<&'a [u8]> {
     refuse_query(head)?;
     if !bytes.is_empty() && !value::is_json(header_text(&head.headers, value::CONTENT_TYPE)?.unwrap_or_default()) {
         let text = "request body must be JSON: send it with 'Content-Type: application/json', as 'curl --json' does";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", text));
     }
-    let json = if bytes.is_empty() { b"{}" } else { without_mark(bytes) };
-    serde_json::from_slice(json)
-        .map_err(|error| Problem::invalid(format!("invalid body: {}", invalid_json(json, &error))))
+    Ok(if bytes.is_empty() { b"{}" } else { without_mark(bytes) })
+}
+
+pub(super) fn invalid_body(json: &[u8], error: &serde_json::Error) -> Problem {
+    Problem::invalid(format!("invalid body: {}", invalid_json(json, error)))
 }
 
 /// Refuses a query. Otherwise `?dry_run=true` would be passed over, and the change made.

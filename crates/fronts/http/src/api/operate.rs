@@ -83,7 +83,7 @@ pub(super) async fn find_queue(
     let bindings = setup.bindings.into_iter().map(|v1::Binding { source, routing_key, arguments, .. }| Binding {
         source,
         routing_key,
-        arguments: arguments.parse().unwrap_or_default(),
+        arguments: highwater_json::read(&arguments).unwrap_or_default(),
     });
     let v1::QueueSetup { dead_letter_queues, keeps_history, history_ms, silent_nodes, .. } = setup;
     let (queue, consumers, bindings) =

@@ -13,7 +13,6 @@ use highwater_service::TRACEPARENT;
 use highwater_service::{Publish, Published};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, TTL};
 use highwater_types::text_file::without_mark;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -124,7 +123,7 @@ async fn read_body(client: &Client, topic: &str, body: Body) -> Result<(Bytes, B
 }
 
 fn check_json(body: &[u8]) -> Result<()> {
-    serde_json::from_slice::<IgnoredAny>(body).map_err(|error| {
+    highwater_json::check(body).map_err(|error| {
         let cause = invalid_json(body, &error);
         Problem::invalid(format!("request body is declared as JSON, but is not valid JSON: {cause}"))
     })?;

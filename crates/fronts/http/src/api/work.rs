@@ -147,8 +147,8 @@ struct Details<'a> {
 impl<'a> Details<'a> {
     fn parse(json: &'a RawValue) -> serde_json::Result<Self> {
         match json.get().starts_with('"') {
-            true => Ok(Self { lease: serde_json::from_str(json.get())?, ..Self::default() }),
-            false => serde_json::from_str(json.get()),
+            true => Ok(Self { lease: highwater_json::read(json.get())?, ..Self::default() }),
+            false => highwater_json::read(json.get()),
         }
     }
 

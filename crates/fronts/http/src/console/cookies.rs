@@ -85,7 +85,7 @@ pub(super) struct Notice {
 
 impl Notice {
     pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
-        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(get(headers, NOTICE)?).ok()?).ok()
+        highwater_json::read(&BASE64_URL_SAFE_NO_PAD.decode(get(headers, NOTICE)?).ok()?).ok()
     }
 
     /// Adds the notice to an answer; `None` if it is too long for a cookie.

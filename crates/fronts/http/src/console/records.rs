@@ -5,7 +5,6 @@ use highwater_notation::text::size;
 use highwater_proto::v1;
 use highwater_types::protocol_headers::AMQP_PROPERTIES;
 use maud::{Markup, html};
-use serde::de::IgnoredAny;
 
 use super::decoding::value_of;
 use super::escapes::readable;
@@ -56,7 +55,7 @@ impl Place<'_> {
 
 /// Returns whether a text is an object, an array or a string of JSON, whatever type it was sent as.
 fn is_json(text: &str) -> bool {
-    text.trim_start().starts_with(['{', '[', '"']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+    text.trim_start().starts_with(['{', '[', '"']) && highwater_json::check(text.as_bytes()).is_ok()
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {

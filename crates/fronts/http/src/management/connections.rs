@@ -27,7 +27,7 @@ fn user_of(connection: &v1::AmqpConnection) -> &str {
 }
 
 fn host_and_port(address: &str) -> (Option<String>, Option<u16>) {
-    address.parse().ok().map(|it: SocketAddr| (it.ip().to_string(), it.port())).unzip()
+    address.parse::<SocketAddr>().ok().map(|it| (it.ip().to_string(), it.port())).unzip()
 }
 
 fn shown(it: &v1::AmqpConnection) -> Value {

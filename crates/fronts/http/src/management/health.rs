@@ -42,7 +42,7 @@ pub(super) async fn quorum_critical(request: &Request) -> Result<Response> {
 
 /// Fails unless the node listens on a port.
 pub(super) async fn port(request: &Request, port: &str) -> Result<Response> {
-    let port: u16 = port.parse().map_err(|_| Problem::invalid("the port must be a number up to 65535"))?;
+    let port = port.parse::<u16>().map_err(|_| Problem::invalid("the port must be a number up to 65535"))?;
     let ports: Vec<u16> = listeners(request).iter().map(|listener| listener.address.port()).collect();
     Ok(match ports.contains(&port) {
         true => reply(json!({"status": "ok", "port": port})),

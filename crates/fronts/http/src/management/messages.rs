@@ -26,8 +26,9 @@ fn open_channel(request: &Request, vhost: &str) -> Result<Channel> {
 }
 
 pub(super) async fn publish(request: &Request, vhost: &str, exchange: &str) -> Result<Response> {
-    let (message, mut channel) =
-        (request.fields()?.message(exchanges::name_of(exchange))?, open_channel(request, vhost)?);
+    let mut channel = open_channel(request, vhost)?;
+    request.client.admit_body(&request.body).await?;
+    let message = request.fields()?.message(exchanges::name_of(exchange))?;
     channel.select_confirms()?;
     // The body of the request holds the permit.
     channel.publish(Publish { message, is_mandatory: true, permits: Vec::new() }).await?;

@@ -10,6 +10,7 @@ use crate::context::{Context, partition_number};
 use crate::error::{code_of, message_of};
 use crate::operations::of_group;
 use crate::rejection::rejected;
+use crate::repeated::distinct;
 use crate::wire::{Malformed, Reader, Writer};
 
 type Describe = for<'a> fn(&'a Client, &'a str) -> BoxFuture<'a, Result<ConsumerGroup, Rejection>>;
@@ -25,7 +26,8 @@ pub(crate) async fn answer_with(
     describe: Describe,
     write_member: fn(&mut Writer, i16, ConsumerMember),
 ) -> Result<Writer, Malformed> {
-    let (groups, has_operations) = (call.body.array(Reader::text)?, call.body.bool()?);
+    let groups = distinct(call.body.array(Reader::text)?);
+    let has_operations = call.body.bool()?;
     call.body.tags()?;
     let mut results = Vec::with_capacity(groups.len());
     for group in &groups {

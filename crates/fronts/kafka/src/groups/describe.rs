@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
 use crate::operations::of_group;
 use crate::rejection::rejected;
+use crate::repeated::distinct;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// The state of a group that does not exist.
@@ -19,7 +20,7 @@ type Found = Result<Option<GroupMembers>, Refusal>;
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
-    let groups = call.body.array(Reader::text)?;
+    let groups = distinct(call.body.array(Reader::text)?);
     let has_operations = if version >= 3 { call.body.bool()? } else { false };
     call.body.tags()?;
     let mut results = Vec::with_capacity(groups.len());

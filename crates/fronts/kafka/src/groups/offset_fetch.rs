@@ -2,6 +2,8 @@
 //!
 //! For a group that does not exist, every offset is -1 and the answer is no error. Clients rely on this.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use highwater_service::{GroupFetch, GroupOffsets, MemberIds, Membership};
 use highwater_types::LeaderEpoch;
 
@@ -51,7 +53,22 @@ fn read(body: &mut Reader, version: i16) -> Result<(Vec<GroupFetch>, bool), Malf
     };
     let needs_stable = version >= 7 && body.bool()?;
     body.tags()?;
-    Ok((groups, needs_stable))
+    Ok((without_repetitions(groups), needs_stable))
+}
+
+/// Asks for each offset once, and for all offsets of a group once. An offset may have 4 KiB of metadata.
+fn without_repetitions(mut groups: Vec<GroupFetch>) -> Vec<GroupFetch> {
+    let mut whole = BTreeSet::new();
+    groups.retain(|group| group.topics.is_some() || whole.insert(group.group.clone()));
+    let mut seen = BTreeMap::<_, BTreeMap<_, BTreeSet<i32>>>::new();
+    for group in &mut groups {
+        let of_group = seen.entry(group.group.clone()).or_default();
+        for (topic, partitions) in group.topics.iter_mut().flatten() {
+            let of_topic = of_group.entry(topic.clone()).or_default();
+            partitions.retain(|partition| of_topic.insert(*partition));
+        }
+    }
+    groups
 }
 
 fn read_group(body: &mut Reader, version: i16) -> Result<GroupFetch, Malformed> {

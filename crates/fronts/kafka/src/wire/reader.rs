@@ -15,6 +15,8 @@ use super::ByTopic;
 /// The maximum number of elements in all arrays of a request. An element can take many times its encoded size in
 /// memory, and the memory budget covers only the encoded size.
 const ELEMENTS_MAX: usize = 65_536;
+/// An element counts once more for so many bytes of a name above it, because its error may quote that name.
+const NAME_BYTES_PER_ELEMENT: usize = 512;
 
 /// The bytes are not a valid request of this API and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +54,8 @@ pub(crate) struct Reader {
     bytes: Bytes,
     is_flexible: bool,
     elements_left: usize,
+    /// The longest text so far in the structs around this place.
+    name_bytes: usize,
     /// The size of the whole request.
     whole: usize,
     /// The parts that were omitted, in order.
@@ -61,7 +65,7 @@ pub(crate) struct Reader {
 impl Reader {
     pub(crate) fn new(bytes: Bytes, is_flexible: bool) -> Self {
         let whole = bytes.len();
-        Self { bytes, is_flexible, elements_left: ELEMENTS_MAX, whole, omitted: VecDeque::new() }
+        Self { bytes, is_flexible, elements_left: ELEMENTS_MAX, name_bytes: 0, whole, omitted: VecDeque::new() }
     }
 
     /// Sets the parts that were omitted from the request.
@@ -76,7 +80,12 @@ impl Reader {
 
     /// Changes the encoding for the rest of the request.
     pub(crate) fn flexible(self, is_flexible: bool) -> Self {
-        Self { is_flexible, ..self }
+        Self { is_flexible, name_bytes: 0, ..self }
+    }
+
+    /// Returns the number of bytes that are not read yet.
+    pub(crate) const fn unread_bytes(&self) -> usize {
+        self.bytes.len()
     }
 
     fn take(&mut self, length: usize) -> Result<Bytes> {
@@ -157,6 +166,7 @@ impl Reader {
             false => Self::plain_length(self.i16()?.into())?,
         };
         let Some(length) = length else { return Ok(None) };
+        self.name_bytes = self.name_bytes.max(length);
         let bytes = self.take(length)?;
         std::str::from_utf8(&bytes).map(|text| Some(text.to_owned())).map_err(|_| Malformed::Text)
     }
@@ -201,11 +211,14 @@ impl Reader {
         if count > self.bytes.len() {
             return Err(Malformed::Truncated);
         }
-        self.elements_left = self.elements_left.checked_sub(count).ok_or(Malformed::TooMany)?;
+        let name_bytes = self.name_bytes;
+        let weight = count.saturating_mul(1 + name_bytes / NAME_BYTES_PER_ELEMENT);
+        self.elements_left = self.elements_left.checked_sub(weight).ok_or(Malformed::TooMany)?;
         // Grows as elements are read, not by the size that the count promises.
         let mut elements = Vec::new();
         for _ in 0..count {
             elements.push(element(self)?);
+            self.name_bytes = name_bytes;
         }
         Ok(Some(elements))
     }

@@ -153,7 +153,7 @@ impl Lane<'_> {
                     }
                 }
                 Target::Ack { key, group } => {
-                    let group = stream(client, database, key)?.group(&names::escape(group), None)?;
+                    let group = stream(client, database, key)?.group(&names::checked("group", group)?, None)?;
                     match group.ack(ids).await.map_err(Error::from) {
                         Err(error) if error.is_missing() => all(Answer::Count(0)),
                         results => counted(results?),

@@ -53,7 +53,7 @@ impl Sqs {
     /// Reverses [`Self::task_handle`]. Earlier releases gave out the id itself.
     fn task_id(handle: &str) -> Option<String> {
         let Ok(bytes) = BASE64_STANDARD.decode(handle) else { return Some(handle.to_owned()) };
-        let fields: Value = serde_json::from_slice(&bytes).ok()?;
+        let fields: Value = highwater_json::read(&bytes).ok()?;
         let name = fields.get("sourceArn")?.as_str()?.rsplit(':').next()?;
         Some(format!("{name}:{}", fields.get("taskId")?.as_str()?))
     }

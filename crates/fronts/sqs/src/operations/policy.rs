@@ -88,7 +88,7 @@ pub(super) fn statement(label: &str, accounts: &[&str], (service, actions): (&st
 
 /// Returns a policy with other statements, and whether it has none left.
 pub(super) fn edited(text: &str, edit: Edit<'_>) -> Result<(String, bool)> {
-    let mut policy: Map<String, Value> = serde_json::from_str(text).map_err(|_| invalid(POLICY))?;
+    let mut policy: Map<String, Value> = highwater_json::read(text).map_err(|_| invalid(POLICY))?;
     let mut statements = match policy.remove("Statement") {
         Some(Value::Array(statements)) => statements,
         single => Vec::from_iter(single),
@@ -104,7 +104,10 @@ pub(super) fn parse(attribute: &str, text: &str) -> Result<Map<String, Value>> {
     if text.len() > BYTES_MAX {
         return Err(invalid_because(attribute, &format!("A policy can have at most {BYTES_MAX} bytes")));
     }
-    serde_json::from_str(text).ok().filter(|_| forbidden_in(text).is_none()).ok_or_else(|| invalid(attribute))
+    if forbidden_in(text).is_some() {
+        return Err(invalid(attribute));
+    }
+    highwater_json::read(text).map_err(|_| invalid(attribute))
 }
 
 fn check_permission(label: &str, accounts: &[&str], actions: &[&str]) -> Result<()> {

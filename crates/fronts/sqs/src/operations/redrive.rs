@@ -53,7 +53,8 @@ pub(super) fn parse(account: &Account, text: &str) -> Result<Redrive> {
     let out_of_range = || {
         invalid(&format!("Invalid value for maxReceiveCount: {count}, valid values are from 1 to 1000 both inclusive"))
     };
-    let receives_max = count.parse().ok().filter(|count| (1..=1_000).contains(count)).ok_or_else(out_of_range)?;
+    let receives_max =
+        count.parse::<u32>().ok().filter(|count| (1..=1_000).contains(count)).ok_or_else(out_of_range)?;
     Ok(Redrive { target: target.to_owned(), receives_max })
 }
 
@@ -83,7 +84,7 @@ pub(super) fn allowed_sources(text: &str) -> Result<Option<Vec<Value>>> {
 fn fields(attribute: &str, text: &str, names: [&str; 2]) -> Result<[Option<Value>; 2]> {
     let invalid = |reason: &str| SqsError::invalid_value(attribute, text, reason);
     let mut map: Map<String, Value> =
-        serde_json::from_str(text).map_err(|_| invalid("Redrive policy is not a valid JSON map"))?;
+        highwater_json::read(text).map_err(|_| invalid("Redrive policy is not a valid JSON map"))?;
     let values = names.map(|name| map.remove(name).filter(|value| !value.is_null()));
     match map.is_empty() {
         true => Ok(values),

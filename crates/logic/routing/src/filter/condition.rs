@@ -92,7 +92,7 @@ impl Test {
             "suffix" => Self::Pattern(vec![String::new(), text?.to_owned()]),
             "wildcard" => Self::Pattern(pattern(text?)?),
             "equals-ignore-case" => Self::Lowercase(lowercase(text?).collect()),
-            "cidr" => Self::Network(text?.parse().map_err(|_| format!("Malformed CIDR {operand}"))?),
+            "cidr" => Self::Network(text?.parse::<IpNet>().map_err(|_| format!("Malformed CIDR {operand}"))?),
             _ => return Err(format!("Unrecognized match type {operator}")),
         })
     }
@@ -107,7 +107,7 @@ impl Test {
             (Self::Lowercase(wanted), Some(text)) => lowercase(text).eq(wanted.chars()),
             (Self::Pattern(parts), Some(text)) => fits(parts, text),
             (Self::Network(network), Some(text)) => {
-                text.parse().is_ok_and(|address: IpAddr| network.contains(&address))
+                text.parse::<IpAddr>().is_ok_and(|address| network.contains(&address))
             }
         }
     }

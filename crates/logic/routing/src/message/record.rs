@@ -41,6 +41,9 @@ const HEADERS_MAX: usize = RECORD_HEADERS_MAX - 8;
 const COPIED_BYTES_MAX: usize = 120 << 10;
 /// The bytes for the type and the two lengths of a header.
 const HEADER_OVERHEAD_BYTES: usize = 6;
+/// Properties arrive in a frame of 128 KiB. Far larger ones were written over another protocol, and their table could take
+/// forty times their size.
+const STORED_PROPERTIES_BYTES_MAX: usize = 512 << 10;
 const PERSISTENT: u8 = 2;
 
 impl Message {
@@ -74,8 +77,9 @@ impl Message {
     /// protocol. `header` returns the value of the first header with a name, in any letter case.
     pub fn from_record_headers<'a>(header: impl Fn(&str) -> Option<&'a Bytes>) -> Option<Self> {
         let name = |name| std::str::from_utf8(header(name).filter(|value| value.len() <= NAME_BYTES_MAX)?).ok();
+        let properties = header(AMQP_PROPERTIES).filter(|value| value.len() <= STORED_PROPERTIES_BYTES_MAX)?;
         Some(Self {
-            properties: Properties::from_stored(header(AMQP_PROPERTIES)?).ok()?,
+            properties: Properties::from_stored(properties).ok()?,
             exchange: name(AMQP_EXCHANGE)?.into(),
             routing_key: name(AMQP_ROUTING_KEY)?.into(),
             body: Bytes::new(),

@@ -13,7 +13,7 @@ use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
-use crate::api::extract::{header_text, invalid_json, parse_json, refuse_query};
+use crate::api::extract::{header_text, invalid_body, json_of, refuse_query};
 use crate::body::MESSAGES_BYTES_MAX;
 use crate::message::new_header;
 use crate::problem::{Problem, Result};
@@ -61,7 +61,7 @@ pub(super) fn records(head: &Parts, body: &Bytes, trace: &[v1::Header]) -> Resul
     let has_lines = is_export || LINES.contains(&essence(content_type).as_str());
     let messages = match has_lines {
         true => refuse_query(head).and_then(|()| lines(text))?,
-        false => parse_json::<Batch<'_>>(head, body)?.messages,
+        false => list(json_of(head, body)?)?,
     };
     let records = messages.into_iter().enumerate().map(|(index, message)| {
         record(message, body, trace).map_err(|problem| {
@@ -72,11 +72,15 @@ pub(super) fn records(head: &Parts, body: &Bytes, trace: &[v1::Header]) -> Resul
     records.collect()
 }
 
+fn list(text: &[u8]) -> Result<Vec<JsonMessage<'_>>> {
+    let batch: Batch<'_> = serde_json::from_slice(text).map_err(|error| invalid_body(text, &error))?;
+    Ok(batch.messages)
+}
+
 fn lines(text: &[u8]) -> Result<Vec<JsonMessage<'_>>> {
     let mut list = BoundedList::default();
     for message in serde_json::Deserializer::from_slice(text).into_iter() {
-        let message =
-            message.map_err(|error| Problem::invalid(format!("invalid body: {}", invalid_json(text, &error))))?;
+        let message = message.map_err(|error| invalid_body(text, &error))?;
         list.push(message).map_err(Problem::invalid)?;
     }
     Ok(list.messages)

@@ -19,11 +19,11 @@ use crate::problem::{Problem, Result};
 /// Returns the fields of a JSON object as `NAME=VALUE` would give them: a text without its quotes, unless it would then be
 /// taken for other JSON.
 fn fields_of(json: &str) -> Vec<(String, String)> {
-    let text = |value: Value| match value.as_str().filter(|text| text.parse::<Value>().is_err()) {
+    let text = |value: Value| match value.as_str().filter(|text| highwater_json::read::<Value>(text).is_err()) {
         Some(text) => text.to_owned(),
         None => value.to_string(),
     };
-    serde_json::from_str::<Map<_, _>>(json)
+    highwater_json::read::<Map<_, _>>(json)
         .unwrap_or_default()
         .into_iter()
         .map(|(name, value)| (name, text(value)))
@@ -196,7 +196,7 @@ impl PublishToExchange {
     }
 
     fn attributes(&self) -> Result<Vec<(String, String)>> {
-        let parsed = serde_json::from_str::<std::collections::BTreeMap<String, String>>(if self.headers.is_empty() {
+        let parsed = highwater_json::read::<std::collections::BTreeMap<String, String>>(if self.headers.is_empty() {
             "{}"
         } else {
             &self.headers

@@ -47,8 +47,7 @@ impl Page for Audit {
             }
             found => found?,
         };
-        let events =
-            found.messages.iter().filter_map(|(_, record)| serde_json::from_slice::<Event>(record.value()).ok());
+        let events = found.messages.iter().filter_map(|(_, record)| highwater_json::read::<Event>(record.value()).ok());
         let rows = html! {
             @for event in events {
                 tr.stacked {

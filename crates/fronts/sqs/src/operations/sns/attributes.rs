@@ -111,7 +111,9 @@ impl Holder {
             Form::Choice(all) if !all.contains(&text) => {
                 format!("Invalid value [{text}]. Must be {}.", all.join(" or "))
             }
-            Form::Number { min, max, .. } if !text.parse().is_ok_and(|number| (min..=max).contains(&number)) => {
+            Form::Number { min, max, .. }
+                if !text.parse::<usize>().is_ok_and(|number| (min..=max).contains(&number)) =>
+            {
                 format!("Invalid value [{text}]. Must be between {min} and {max}.")
             }
             Form::Text { characters_max: max } if text.chars().count() > max => {
@@ -127,7 +129,7 @@ impl Holder {
     }
 
     fn fault_of_document(self, name: &str, text: &str) -> Option<String> {
-        match text.parse() {
+        match highwater_json::read(text) {
             Ok(Json::Object(_)) if name == DELIVERY_POLICY => delivery::fault(text, self != Self::Subscription),
             Ok(Json::Object(_)) => None,
             Ok(_) => Some("failed to parse JSON. It must be an object.".to_owned()),
@@ -163,8 +165,8 @@ impl Holder {
 
     /// Returns whether what exists has these attributes. It may have others, and its JSON may have another layout.
     pub(super) fn agrees(self, current: &Table, attributes: &Texts) -> Result<bool> {
-        let (asked, meaning) =
-            (self.arguments(attributes)?, |text: &str| text.parse().unwrap_or_else(|_| Json::from(text)));
+        let asked = self.arguments(attributes)?;
+        let meaning = |text: &str| highwater_json::read(text).unwrap_or_else(|_| Json::from(text));
         Ok(attributes.keys().all(|name| meaning(self.get(current, name)) == meaning(self.get(&asked, name))))
     }
 }

@@ -17,7 +17,7 @@ const RETRIES_MAX: u32 = 100;
 const DELAY_S_MAX: u32 = 3_600;
 
 fn stored(arguments: &Table) -> Value {
-    arguments.get(DELIVERY_POLICY).and_then(|text| text.as_str()?.parse().ok()).unwrap_or_default()
+    arguments.get(DELIVERY_POLICY).and_then(|text| highwater_json::read(text.as_str()?).ok()).unwrap_or_default()
 }
 
 /// Returns the policy of a topic as Amazon shows it.

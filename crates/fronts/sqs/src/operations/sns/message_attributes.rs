@@ -35,7 +35,7 @@ fn name_fault(name: &str) -> Option<String> {
 
 fn value_fault(name: &str, attribute: &Attribute) -> Option<String> {
     let (Attribute { data_type, value }, base) = (attribute, attribute.base_type());
-    let is_array = || serde_json::from_slice::<Vec<serde_json::Value>>(value).is_ok();
+    let is_array = || highwater_json::read::<Vec<serde_json::Value>>(value).is_ok();
     let fault = if !["String", "Number", "Binary"].contains(&base) || data_type.strip_suffix('.') == Some(base) {
         "has an invalid message attribute type, the set of supported type prefixes is Binary, Number, and String"
             .to_owned()

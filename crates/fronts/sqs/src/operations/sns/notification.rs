@@ -67,7 +67,7 @@ impl Topic {
             deduplicates_content: holder.get(arguments, BY_CONTENT) == "true",
             deduplicates_by_group: holder.get(arguments, FIFO_SCOPE) == BY_GROUP,
             // The arguments of an imported exchange have not been checked.
-            bytes_max: holder.get(arguments, SIZE_MAX).parse().unwrap_or(BYTES_MAX).min(BYTES_MAX),
+            bytes_max: holder.get(arguments, SIZE_MAX).parse::<usize>().unwrap_or(BYTES_MAX).min(BYTES_MAX),
         }
     }
 
@@ -197,17 +197,18 @@ fn typed(attribute: &Attribute) -> Json {
 fn compared(attribute: &Attribute) -> Json {
     let text = || String::from_utf8_lossy(&attribute.value);
     match attribute.base_type() {
-        _ if attribute.data_type == ARRAY => text().parse().unwrap_or_default(),
+        _ if attribute.data_type == ARRAY => highwater_json::read(&attribute.value).unwrap_or_default(),
         "String" => text().into(),
         // JSON keeps large integers exact, but does not know numbers such as `+1` and `.5`.
-        "Number" => text().parse().unwrap_or_else(|_| text().parse::<f64>().ok().into()),
+        "Number" => highwater_json::read(&attribute.value).unwrap_or_else(|_| text().parse::<f64>().ok().into()),
         _ => Json::Array(Vec::new()),
     }
 }
 
 /// Reads a message that has a text for each protocol.
 fn texts_by_protocol(body: &str) -> Result<[String; 3]> {
-    let texts: Json = body.parse().map_err(|_| invalid("Message Structure - JSON message body failed to parse"))?;
+    let texts: Json =
+        highwater_json::read(body).map_err(|_| invalid("Message Structure - JSON message body failed to parse"))?;
     let text = |protocol: &str| texts.get(protocol).and_then(Json::as_str);
     let default =
         text("default").ok_or_else(|| invalid("Message Structure - No default entry in JSON message body"))?;

@@ -126,7 +126,7 @@ impl Sqs {
 
     /// Returns the name of the target in the redrive policy of a queue's subscription. An empty text is no policy.
     fn dead_letter_queue(&self, queue: &str, text: &str) -> Result<Value> {
-        let Ok(policy) = text.parse::<serde_json::Value>() else { return Ok(Value::Void) };
+        let Ok(policy) = highwater_json::read::<serde_json::Value>(text) else { return Ok(Value::Void) };
         let arn = policy.get("deadLetterTargetArn").and_then(|arn| arn.as_str()).unwrap_or_default();
         let fault = match self.account.name_in("sqs", arn).filter(|name| TopicName::new(name).is_ok()) {
             Some(target) if target.ends_with(FIFO_SUFFIX) || !queue.ends_with(FIFO_SUFFIX) => return Ok(target.into()),

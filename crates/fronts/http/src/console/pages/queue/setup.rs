@@ -40,7 +40,7 @@ impl Setup {
                 ("auto-delete", it.auto_delete.to_string()),
             ];
             declared.extend(flags.map(|(name, value)| (name.to_owned(), value)));
-            let arguments = serde_json::from_str::<Map<String, Value>>(&it.arguments).unwrap_or_default();
+            let arguments = highwater_json::read::<Map<String, Value>>(&it.arguments).unwrap_or_default();
             declared.extend(arguments.into_iter().map(|(name, value)| (name, value.to_string())));
         } else if queue.kind == SQS_KIND {
             declared = visit.client.manage(Task::Describe { queue: queue.name.clone() }).await?;
