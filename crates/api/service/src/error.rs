@@ -140,6 +140,7 @@ impl From<RouteError> for ApiError {
     fn from(error: RouteError) -> Self {
         let leader = match &error {
             RouteError::Elsewhere { instead, .. } => Some(*instead),
+            RouteError::Stopped { instead, .. } => *instead,
             RouteError::UnknownTopic { .. }
             | RouteError::Internal { .. }
             | RouteError::UnknownPartition { .. }

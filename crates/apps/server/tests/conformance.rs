@@ -17,6 +17,7 @@ mod full_disks;
 mod health;
 mod machine;
 mod operating;
+mod panics;
 mod planted_bugs;
 mod policies;
 mod promises;

@@ -675,6 +675,9 @@ pub struct ReportedProblem {
     /// What is wrong.
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
+    /// The log key of the replica that has stopped; empty for all other problems.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub stopped_key: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaDescription {

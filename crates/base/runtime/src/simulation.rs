@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use tokio::task::JoinError;
 
+use crate::PanicScope;
+
 thread_local! {
     static SIMULATED: Cell<Option<SeededRng>> = const { Cell::new(None) };
 }
@@ -81,7 +83,16 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
             tokio::time::sleep(delay).await;
             Ok(work())
         }
-        None => tokio::task::spawn_blocking(work).await,
+        None => tokio::task::spawn_blocking(work).await.inspect_err(note_panic),
+    }
+}
+
+/// Most callers take the error for the end of the runtime, and would repeat work that panics for ever.
+fn note_panic(error: &JoinError) {
+    if error.is_panic()
+        && let Some(scope) = PanicScope::current()
+    {
+        scope.fail(error);
     }
 }
 

@@ -12,6 +12,7 @@ mod counts;
 mod departure;
 mod queues;
 mod replicas;
+mod stopped;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,7 +191,7 @@ impl ClusterDescription {
             is_isolated: self.peers.contact() == Contact::Isolated,
             relays: self.peers.relays(RELAY_AGE_MIN),
             audit_failure: self.audit_failure().clone(),
-            problems: self.problems.borrow().clone(),
+            problems: [self.stopped_replicas(), self.problems.borrow().clone()].concat(),
             heard_ms: 0,
         })
     }
@@ -199,7 +200,11 @@ impl ClusterDescription {
     pub(crate) fn set_problems(&self, NodeProblem { kind, .. }: &NodeProblem, texts: Vec<String>) {
         self.problems.send_modify(|problems| {
             problems.retain(|problem| problem.kind != *kind);
-            problems.extend(texts.into_iter().map(|text| ReportedProblem { kind: (*kind).to_owned(), text }));
+            problems.extend(texts.into_iter().map(|text| ReportedProblem {
+                kind: (*kind).to_owned(),
+                text,
+                ..Default::default()
+            }));
         });
     }
 

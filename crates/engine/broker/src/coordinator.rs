@@ -134,10 +134,11 @@ impl Coordinator {
         let task = DecisionTask::new(decider, replica, log.clone(), clock.clone(), queue);
         let task_gone = CancellationToken::new();
         let (reports_end, stopping) = (task_gone.clone().drop_guard(), stop.clone());
+        let scope = handle.replica().scope().clone();
         let task = tokio::spawn(async move {
             // The guard cancels the token even when the task panics.
             let _reports_end = reports_end;
-            tokio::join!(task.run(stopping.cancelled()), ids.run(stopping.cancelled()));
+            scope.run(async { tokio::join!(task.run(stopping.cancelled()), ids.run(stopping.cancelled())) }).await;
         });
         Ok(Self { handle, log, clock, stop, task, task_gone, maintenance_rounds: AtomicU32::new(0) })
     }
@@ -156,7 +157,7 @@ impl Coordinator {
         self.replica().initialize_if_new(first_voters).await
     }
 
-    /// Resolves when the replica or the task stops by itself; the node cannot continue after that.
+    /// Resolves when the replica or the task stops by itself.
     pub async fn failed(&self) -> ReplicaFailure {
         tokio::select! {
             // The replica's failure is the cause; the end of the task may be a consequence of it.
@@ -199,7 +200,7 @@ impl Coordinator {
         }
     }
 
-    fn replica(&self) -> &Replica {
+    pub(crate) fn replica(&self) -> &Replica {
         self.handle.replica()
     }
 }

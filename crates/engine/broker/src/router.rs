@@ -4,6 +4,8 @@
 //! other parts publish. If a partition is elsewhere, the error names a node to try instead; the router never retries or
 //! forwards.
 
+mod stopped;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +16,7 @@ use highwater_storage::Log;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
 
+pub(crate) use self::stopped::StoppedReplicas;
 use crate::coordinator::CoordinatorHandle;
 use crate::disk_gate::DiskGate;
 use crate::partition::PartitionHandle;
@@ -78,6 +81,7 @@ pub struct Router {
     node: NodeId,
     image: watch::Receiver<Arc<MetadataImage>>,
     partitions: watch::Receiver<OpenPartitions>,
+    pub(crate) stopped: StoppedReplicas,
     disk_gate: DiskGate,
 }
 
@@ -110,6 +114,18 @@ pub enum RouteError {
     /// The partition belongs on this node, but is being opened or closed.
     #[error("partition {partition} of topic '{topic}' is being opened or closed on this node; try again")]
     NotOpen { topic: TopicName, partition: PartitionId },
+    /// The logic of the partition has failed on this node.
+    #[error(
+        "partition {partition} of topic '{topic}' has stopped on node {node} because of a bug; 'highwater cluster health' \
+         says what to do"
+    )]
+    Stopped {
+        topic: TopicName,
+        partition: PartitionId,
+        node: NodeId,
+        /// Another replica, which may still run.
+        instead: Option<NodeId>,
+    },
 }
 
 impl RouteError {
@@ -119,8 +135,8 @@ impl RouteError {
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
             Self::Internal { .. } => ErrorCode::InvalidTopicName,
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
-            Self::Elsewhere { .. } => ErrorCode::NotLeader,
-            Self::NotOpen { .. } => ErrorCode::LeaderUnavailable,
+            Self::Elsewhere { .. } | Self::Stopped { instead: Some(_), .. } => ErrorCode::NotLeader,
+            Self::NotOpen { .. } | Self::Stopped { instead: None, .. } => ErrorCode::LeaderUnavailable,
         }
     }
 
@@ -137,7 +153,7 @@ impl Router {
         partitions: watch::Receiver<OpenPartitions>,
         disk_gate: DiskGate,
     ) -> Self {
-        Self { node, image, partitions, disk_gate }
+        Self { node, image, partitions, stopped: StoppedReplicas::default(), disk_gate }
     }
 
     /// Returns this node's current view of the cluster's metadata.
@@ -204,7 +220,7 @@ impl Router {
             return Err(RouteError::UnknownPartition { topic, partition, count: found.partition_count() });
         };
         if assignment.holds(self.node) {
-            return Err(RouteError::NotOpen { topic, partition });
+            return Err(self.stopped_error(id).unwrap_or(RouteError::NotOpen { topic, partition }));
         }
         // The preferred leader leads unless it is fenced; then another replica knows the leader.
         let image = self.image.borrow();
@@ -248,8 +264,8 @@ impl Router {
     ) -> Vec<(TopicPartition, PartitionHandle)> {
         let partitions = self.partitions.borrow();
         let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.partition()?)));
-        let mut open: Vec<_> =
-            open.filter(|(id, handle)| is_wanted(*id, handle)).map(|(id, handle)| (id, handle.clone())).collect();
+        let wanted = open.filter(|(id, handle)| handle.scope().call(|| is_wanted(*id, handle)).unwrap_or(false));
+        let mut open: Vec<_> = wanted.map(|(id, handle)| (id, handle.clone())).collect();
         open.sort_unstable_by_key(|(id, _)| *id);
         open
     }
@@ -277,7 +293,8 @@ impl Router {
                 topic
                     .numbered_partitions()
                     .filter(|(_, assignment)| assignment.replicas.contains(&self.node))
-                    .all(|(partition, _)| partitions.contains_key(&TopicPartition { topic: topic.id, partition }))
+                    .map(|(partition, _)| TopicPartition { topic: topic.id, partition })
+                    .all(|id| partitions.contains_key(&id) || self.stopped.lock().contains(&id))
             })
         };
         let mut partitions = self.partitions.clone();

@@ -92,6 +92,23 @@ pub enum Bug {
     QueueTtlShared,
     /// Compaction removes unfinished messages without counting them.
     CompactionNotCounted,
+    /// The logic of the partitions with this text in their names panics at this site.
+    Panic(Site, &'static str),
+}
+
+/// A place where the logic of a partition runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Site {
+    Apply,
+    SaveState,
+    LoadState,
+    Writer,
+    Decider,
+    Retention,
+    Compaction,
+    Offload,
+    Description,
+    Host,
 }
 
 #[cfg(debug_assertions)]
@@ -115,3 +132,14 @@ pub fn is_planted(bug: Bug) -> bool {
 pub const fn is_planted(_: Bug) -> bool {
     false
 }
+
+/// Panics if that is planted for this site and this name.
+#[cfg(debug_assertions)]
+pub fn pass(site: Site, name: &str) {
+    if let Some(Bug::Panic(planted, text)) = PLANTED.get() {
+        assert!(planted != site || !name.contains(text), "a panic was planted at {site:?}");
+    }
+}
+
+#[cfg(not(debug_assertions))]
+pub const fn pass(_: Site, _: &str) {}

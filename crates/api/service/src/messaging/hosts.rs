@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use highwater_broker::partition::PartitionHandle;
+use highwater_broker::planted::{self, Site};
 use highwater_metadata::MetadataImage;
 use highwater_routing::topology::{Home, Queue, QueueKind};
 use highwater_runtime::admission::{ByteBudget, Holder};
@@ -80,7 +82,7 @@ impl Service {
         let mut links = Attached::new(mailbox.clone());
         let ended = tokio::select! {
             biased;
-            ended = self.host(address, replies, &mut links) => ended,
+            ended = self.host_in_scope(address, replies, &mut links) => ended,
             () = self.until_drained() => Err(ApiError::shutting_down()),
         };
         let reason = ended.map_or_else(|error| error.message, |()| "it was closed on its node".to_owned());
@@ -89,13 +91,35 @@ impl Service {
         turn_away(&mailbox, &reason);
     }
 
+    /// A panic stops the replica of the queue on this node. A queue in memory ends with its messages, as if its node had.
+    async fn host_in_scope(&self, address: Address, replies: Option<Arc<Queue>>, links: &mut Attached) -> Result<()> {
+        let partition = self.partition_at(address);
+        if let Some(stopped) = partition.and_then(|id| self.router.stopped_error(id)) {
+            return Err(stopped.into());
+        }
+        let scope = partition.map(|id| self.router.scope_of(id)).unwrap_or_default();
+        if let Some(ended) = scope.run(self.host(address, replies, links)).await {
+            return ended;
+        }
+        if let Address::Queue { id } = address
+            && let Some(queue) = self.router.image().topology().queue_by_id(id)
+            && queue.topic().is_none()
+        {
+            tracing::error!(%queue, reason = scope.failure(), "a bug has ended a queue in memory, so it is deleted");
+            Box::pin(self.drop_queue(id)).await?;
+        }
+        Err(ApiError::new(ErrorCode::Internal, "it has stopped because of a bug"))
+    }
+
     async fn host(&self, address: Address, replies: Option<Arc<Queue>>, links: &mut Attached) -> Result<()> {
         let queue = match address {
             Address::Partition { id } => return Box::pin(partition::serve(self, id, links)).await,
             Address::Queue { id } => self.router.image().topology().queue_by_id(id).cloned(),
             Address::Replies { .. } => replies,
         };
-        Box::pin(QueueHost::open(self, queue.ok_or_else(not_here)?, links)).await?.run().await
+        let queue = queue.ok_or_else(not_here)?;
+        planted::pass(Site::Host, &queue.name);
+        Box::pin(QueueHost::open(self, queue, links)).await?.run().await
     }
 
     /// Starts the hosts that have work without a client, and stops those of deleted queues.
@@ -152,12 +176,16 @@ impl Service {
         };
         let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
-        let end = handle.last_stable();
-        let Ok(local) = LocalQueue::of_node(handle, QUEUE_GROUP) else { return false };
-        options.expires_ms.is_some()
-            || local.start().is_none_or(|start| has_rules(queue) && start < end)
-            || local.config().is_some_and(|now| Declared::Amqp(Arc::clone(queue)).config(Some(now)) != now)
+        handle.scope().call(|| has_work(queue, handle.clone())).unwrap_or(false)
     }
+}
+
+fn has_work(queue: &Arc<Queue>, handle: PartitionHandle) -> bool {
+    let end = handle.last_stable();
+    let Ok(local) = LocalQueue::of_node(handle, QUEUE_GROUP) else { return false };
+    queue.options.expires_ms.is_some()
+        || local.start().is_none_or(|start| has_rules(queue) && start < end)
+        || local.config().is_some_and(|now| Declared::Amqp(Arc::clone(queue)).config(Some(now)) != now)
 }
 
 fn has_rules(queue: &Queue) -> bool {

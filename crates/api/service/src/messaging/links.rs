@@ -30,6 +30,8 @@ use crate::service::Service;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts to attach grows by a millisecond each time, up to this.
 const PAUSE_MS_MAX: u32 = 50;
+/// The attempts after which a call asks the nodes whether its queue has stopped. They take longer than an election.
+const ATTEMPTS_BEFORE_CHECK: u32 = 100;
 /// The interval at which links whose publications are held back check whether the node stops.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of links from which those that have nothing to do are closed.
@@ -129,12 +131,24 @@ impl Links {
         let is_new = !self.links.contains_key(&address);
         self.answer = None;
         self.with_link(address, |link| link.call(call));
-        self.until(|links| links.answer.is_some()).await;
+        self.until_answered(address).await;
         // A link keeps its host running, and a client may declare thousands of queues that it never uses.
         if is_new && matches!(call, Call::Status { .. }) {
             self.remove(address);
         }
         self.answer.take().unwrap_or(Ok(None))
+    }
+
+    async fn until_answered(&mut self, address: Address) {
+        let attempts = |links: &Self| links.links.get(&address).map_or(0, |link| link.attempts);
+        let check_at = attempts(self).saturating_add(ATTEMPTS_BEFORE_CHECK);
+        self.until(|links| links.answer.is_some() || attempts(links) >= check_at).await;
+        if self.answer.is_none() && Box::pin(self.service.has_stopped(address)).await {
+            let name = self.service.name_of(address);
+            let reason = format!("{name} has stopped because of a bug; 'highwater cluster health' says what to do");
+            self.give_up(address, Stored::failed(&reason), Err(Refusal::new(RefusalKind::Unavailable, reason)));
+        }
+        self.until(|links| links.answer.is_some()).await;
     }
 
     /// Makes one attempt to attach to a host, unless there is a link to it. Returns whether that link is attached.

@@ -125,10 +125,19 @@ impl VirtualHost {
         Ok(purged?.status.ready)
     }
 
+    async fn has_stopped_partition(&self, queue: &Queue) -> bool {
+        let Some(topic) = queue.topic() else { return false };
+        !self.service.cluster_description.stopped_partitions(topic).await.is_empty()
+    }
+
     pub(super) async fn delete(&self, links: &mut Links, name: &str, if_unused: bool, if_empty: bool) -> Result<u64> {
         let deleted = async {
             let queue = self.queue_for("delete_queue", Operation::Delete, name)?;
-            let status = self.status(links, &queue, false).await?;
+            let status = match self.status(links, &queue, false).await {
+                // Its messages cannot be counted, and deleting it is the way out.
+                Err(_) if !if_unused && !if_empty && self.has_stopped_partition(&queue).await => QueueStatus::default(),
+                status => status?,
+            };
             let obstacles = [
                 (if_unused && status.consumers > 0, Misuse::InUse(&queue)),
                 (if_empty && (status.ready + status.delayed > 0 || status.owes_dead_letters), Misuse::NotEmpty(&queue)),

@@ -113,7 +113,7 @@ impl NodeSource {
         let readings = open.filter_map(|(id, handle)| {
             // A topic that is being deleted no longer has a name.
             let topic = image.topic_by_id(id.topic)?;
-            Some(PartitionReading {
+            handle.scope().call(|| PartitionReading {
                 topic: topic.name.clone(),
                 remote: topic.settings.tiering().map(|_| handle.remote_part()),
                 partition: id.partition,

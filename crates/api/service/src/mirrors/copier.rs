@@ -110,6 +110,18 @@ impl Copier {
             .push(Box::pin(operation.map(|result| Box::new(|copier: &mut Self| then(copier, result)) as Change)));
     }
 
+    /// Does the same for an operation on one partition, whose panic must not end the copies of the others.
+    fn start_on<T: Send + 'static>(
+        &self,
+        (id, _): Key,
+        operation: impl Future<Output = SourceResult<T>> + Send + 'static,
+        then: impl FnOnce(&mut Self, SourceResult<T>) + Send + 'static,
+    ) {
+        let stopped = || Err(super::Trouble::Invalid.with("the partition has stopped because of a bug".to_owned()));
+        let scoped = self.service.router.scope_of(id).run(operation);
+        self.start(scoped.map(move |result| result.unwrap_or_else(stopped)), then);
+    }
+
     fn part(&mut self, (id, number): Key) -> Option<&mut Part> {
         self.parts.get_mut(&id).filter(|part| part.number == number)
     }

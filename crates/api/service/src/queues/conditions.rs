@@ -100,11 +100,13 @@ impl Service {
                 continue;
             };
             let (queues, led) = (handle.queues().image(), LedPartition { number: at.partition, handle });
-            for (group, _) in queues.queues().filter(|(_, queue)| led.handle.open_messages(queue) > 0) {
+            let scope = led.handle.scope();
+            let has_messages = |queue| scope.call(|| led.handle.open_messages(queue) > 0).unwrap_or(false);
+            for (group, _) in queues.queues().filter(|(_, queue)| has_messages(*queue)) {
                 let (key, declared) = ((at, group.clone()), Declared::of(&image, at.topic, group.as_str()));
                 let (old, may_read) = (known.get(&key), reads < READS_MIN || self.clock.instant() < deadline);
-                let examined = led.examine(group, declared.as_ref(), &targets, (old, may_read), self.clock.now()).await;
-                let Some((mut condition, head)) = examined else { continue };
+                let examined = led.examine(group, declared.as_ref(), &targets, (old, may_read), self.clock.now());
+                let Some((mut condition, head)) = scope.run(examined).await.flatten() else { continue };
                 reads += usize::from(head.as_ref().map(Arc::as_ptr) != old.map(Arc::as_ptr));
                 all.is_incomplete |= head.is_none() && !may_read;
                 seen.extend(head.map(|head| (key, head)));

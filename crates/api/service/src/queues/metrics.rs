@@ -69,7 +69,7 @@ impl Source for QueueSource {
                     named.dead.push(labels.clone(), queue.dead_count() as u64 + waiting.unwrap_or(0));
                     named.add(names, condition, at.partition.to_string());
                     for (family, reading) in &mut metrics {
-                        family.push(labels.clone(), reading(queue, &handle));
+                        handle.scope().call(|| family.push(labels.clone(), reading(queue, &handle)));
                     }
                     for (family, reading) in &mut activities {
                         family.push(labels.clone(), reading(handle.queues().activity(), group));

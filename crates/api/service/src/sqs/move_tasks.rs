@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_metadata::{Command, MoveProgress, MoveStatus, MoveTask, SqsCommand, SqsQueue};
 use highwater_types::protocol_headers::SQS_SOURCE;
@@ -13,7 +14,7 @@ use highwater_types::{ErrorCode, TopicId};
 use tokio::time::{sleep, sleep_until};
 
 use super::changes::edited;
-use super::record;
+use super::{partition_of, record};
 use crate::queues::{Batching, Delivery, Terms};
 use crate::{ApiError, Result, Service};
 
@@ -42,7 +43,9 @@ impl Service {
                     && self.led_sqs_queue(queue.topic).is_some()
                     && running.insert(queue.topic)
                 {
-                    runs.push(self.run_move_task(queue.topic, task.clone()));
+                    let topic = queue.topic;
+                    let scope = self.router.scope_of(partition_of(queue));
+                    runs.push(scope.run(self.run_move_task(topic, task.clone())).map(move |_| topic));
                 }
             }
             tokio::select! {
@@ -53,8 +56,8 @@ impl Service {
         }
     }
 
-    /// Runs a task until its end is recorded, or this node no longer leads its queue. Returns the topic.
-    async fn run_move_task(&self, topic: TopicId, mut task: MoveTask) -> TopicId {
+    /// Runs a task until its end is recorded, or this node no longer leads its queue.
+    async fn run_move_task(&self, topic: TopicId, mut task: MoveTask) {
         let mut report_at = self.clock.instant();
         while let Some(queue) = self.led_sqs_queue(topic)
             && let Some(recorded) = queue.active_move_task().filter(|recorded| recorded.id == task.id)
@@ -81,7 +84,6 @@ impl Service {
                 sleep(PAUSE).await;
             }
         }
-        topic
     }
 
     /// Moves some messages, and waits for as long as the rate demands.

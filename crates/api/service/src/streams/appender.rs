@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use highwater_broker::partition::{Acks, AppendTicket, Conditions};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::ValidBatch;
-use highwater_types::{Timestamp, TopicId};
+use highwater_types::{PartitionId, Timestamp, TopicId, TopicPartition};
 use tokio::sync::{mpsc, oneshot};
 
 use self::batches::Slot;
@@ -128,7 +128,8 @@ impl Service {
             return queue.clone();
         }
         let (queue, jobs) = mpsc::channel(JOBS_MAX);
-        self.shutdown.spawn(task::run(self.as_node(), topic, jobs));
+        let scope = self.router.scope_of(TopicPartition { topic, partition: PartitionId::new(0) });
+        self.shutdown.spawn(scope.run(task::run(self.as_node(), topic, jobs)));
         queues.insert(topic, queue.clone());
         queue
     }

@@ -1,6 +1,6 @@
 //! Each bug that can be planted is found by the invariant that it breaks.
 
-use highwater_broker::planted::Bug as InBroker;
+use highwater_broker::planted::{Bug as InBroker, Site};
 use highwater_groups::planted::Bug as InGroups;
 use highwater_storage::planted::Bug as InStorage;
 
@@ -85,6 +85,11 @@ fn logs_that_are_opened_before_a_restored_cluster_is_formed() {
     let run = |seed, plan| run_life(seed, plan, restore::first_start_is_interrupted);
     let invariants = ["nodes_start", "nodes_go_on", "nothing_panics", "restores_are_whole", "it_heals"];
     caught_in(run, Bug::Broker(InBroker::OpenedBeforeFormed), THREE, &invariants);
+}
+
+#[test]
+fn a_panic_that_stops_only_its_partition() {
+    caught(Bug::Broker(InBroker::Panic(Site::Apply, "topic")), WITHOUT_GROUPS, &["nothing_panics"]);
 }
 
 #[test]

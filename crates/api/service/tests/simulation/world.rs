@@ -381,6 +381,9 @@ impl World {
     /// Records the state of the replicas that have changed.
     fn look(&mut self) {
         for host in &self.hosts {
+            if let Some(stopped) = host.router().and_then(|router| router.stopped_partitions().pop_first()) {
+                self.history.object("nodes_go_on", format!("machine {}: {stopped} has stopped", host.machine));
+            }
             for (partition, replica) in ending::replicas(host) {
                 let before = self.seen.insert((partition, host.machine), replica);
                 if before == Some(replica) {

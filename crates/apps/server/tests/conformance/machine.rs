@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use highwater_broker::node::{ClusterOptions, Node, NodeNetwork, NodeOptions};
+use highwater_broker::node::{ClusterOptions, Node, NodeFailure, NodeNetwork, NodeOptions};
 use highwater_broker::peer::{Accept, Hello, Link, MemoryNetwork, Peers, Refusal};
 use highwater_broker::router::Router;
 use highwater_bucket::object_store::memory::InMemory;
@@ -39,6 +39,8 @@ pub(super) enum Power {
 pub(super) struct Machine {
     pub(super) power: Power,
     pub(super) clock_ahead_ms: i64,
+    /// Unless this is set, a replica that stops by a panic fails the test.
+    pub(super) expects_panics: bool,
     options: ClusterOptions,
     network: MemoryNetwork,
     pub(super) disk: SimDisk,
@@ -62,6 +64,7 @@ pub(super) struct Serving {
     pub(super) router: Router,
     pub(super) admin: Client,
     pub(super) budgets: Budgets,
+    failure: OnceLock<NodeFailure>,
     host: Host,
     fronts: Vec<Arc<dyn Front>>,
 }
@@ -82,6 +85,7 @@ impl Machine {
         Self {
             power: Power::On,
             clock_ahead_ms: 0,
+            expects_panics: false,
             options,
             network,
             disk: SimDisk::new(dice.roll()),
@@ -137,6 +141,13 @@ impl Machine {
                     tokio::time::sleep(step).await;
                 });
                 run_turn(&process.runtime, turn);
+                if let Some(serving) = process.serving.get() {
+                    if self.expects_panics {
+                        assert_eq!(serving.failure.get(), None);
+                    } else {
+                        assert_eq!(serving.router.stopped_partitions().first(), None, "a replica has stopped");
+                    }
+                }
             }
             (Power::Off, Some(_)) => {
                 self.disk.crash(CrashMode::LosePending);
@@ -199,11 +210,31 @@ async fn serve(options: NodeOptions, shown: Arc<OnceLock<Serving>>) {
         front.enter(Stage::Serving).await;
     }
     let (router, admin, mut tunnels) = (node.router().clone(), service.own_client(), node.peers().accept_tunnels());
-    let serving = shown.get_or_init(|| Serving { runtime: Handle::current(), router, admin, budgets, host, fronts });
+    let serving = shown.get_or_init(|| Serving {
+        runtime: Handle::current(),
+        router,
+        admin,
+        budgets,
+        failure: OnceLock::new(),
+        host,
+        fronts,
+    });
     tokio::spawn(async move { service.ensure_node_secret().await });
-    while let Some(tunnel) = tunnels.recv().await {
-        serving.accept("grpc", tunnel, None);
+    let accepting = async {
+        while let Some(tunnel) = tunnels.recv().await {
+            serving.accept("grpc", tunnel, None);
+        }
+    };
+    tokio::select! {
+        biased;
+        () = accepting => {}
+        () = note_failure(&node, serving) => {}
     }
+}
+
+async fn note_failure(node: &Node, serving: &Serving) {
+    serving.failure.set(node.failed().await).unwrap();
+    std::future::pending().await
 }
 
 impl Serving {

@@ -127,7 +127,7 @@ impl ClusterDescription {
     pub async fn holes(&self, mut ends: HashMap<TopicPartition, Offset>) -> HashMap<TopicPartition, Holes> {
         let local = |(id, end): (&TopicPartition, &Offset)| {
             let handle = self.router.open_partition(*id).filter(|local| local.watermarks().committed >= *end)?;
-            Some((*id, handle.holes()))
+            handle.scope().call(|| (*id, handle.holes()))
         };
         let mut found: HashMap<TopicPartition, Holes> = ends.iter().filter_map(local).collect();
         ends.retain(|id, _| !found.contains_key(id));
@@ -158,7 +158,8 @@ impl ClusterDescription {
     pub(super) fn add_holes(&self, replicas: &mut [ReplicaDescription]) {
         for replica in replicas {
             let handle = wire::partition(&replica.key).and_then(|id| self.router.open_partition(id));
-            replica.holes = handle.map(|handle| handle.holes().to_numbers()).unwrap_or_default();
+            replica.holes =
+                handle.and_then(|handle| handle.scope().call(|| handle.holes().to_numbers())).unwrap_or_default();
         }
     }
 
@@ -172,7 +173,8 @@ impl ClusterDescription {
     pub(super) fn led_partitions(&self, with_holes: bool) -> Vec<LedPartition> {
         let partitions = self.router.open_partitions();
         let led = partitions.iter().filter(|(_, handle)| handle.leadership().serves_writes);
-        led.map(|(id, handle)| PartitionCounts::of(handle, with_holes).into_wire(*id)).collect()
+        led.filter_map(|(id, handle)| handle.scope().call(|| PartitionCounts::of(handle, with_holes).into_wire(*id)))
+            .collect()
     }
 
     pub(super) fn led_groups(&self, partitions: &[LedPartition]) -> Vec<LedGroup> {

@@ -54,7 +54,7 @@ impl ClusterDescription {
     pub(super) async fn queue_findings(&self) -> Vec<QueueFinding> {
         let (image, mut findings) = (self.router.image(), Vec::new());
         let mut led = self.router.open_partitions_where(|_, handle| handle.leadership().serves_writes);
-        findings.extend(led.iter().flat_map(|(id, handle)| stalls(*id, handle)));
+        findings.extend(led.iter().filter_map(|(id, handle)| handle.scope().call(|| stalls(*id, handle))).flatten());
         for (id, activity) in self.memory_queues.lock().iter() {
             let of_queue = |stall| QueueFinding { id: Bytes::copy_from_slice(id), ..finding(&stall) };
             findings.extend(activity.stalls().into_iter().map(of_queue));
@@ -69,7 +69,10 @@ impl ClusterDescription {
             let slowest = join_all(led.iter().map(|(_, handle)| slowest_consumer(handle))).await;
             let find = move || {
                 let both = led.iter().zip(slowest);
-                both.flat_map(|((id, handle), slowest)| holders(*id, handle, slowest.as_ref())).collect::<Vec<_>>()
+                let found = both.filter_map(|((id, handle), slowest)| {
+                    handle.scope().call(|| holders(*id, handle, slowest.as_ref()))
+                });
+                found.flatten().collect::<Vec<_>>()
             };
             findings.extend(self.ask_disk(find).await.unwrap_or_default());
         }

@@ -28,7 +28,7 @@ pub use self::links::Links;
 pub use self::moves::MoveAges;
 pub(crate) use self::moves::Moves;
 pub use self::racks::problems_of_racks;
-pub(crate) use self::reported::NodeProblem;
+pub(crate) use self::reported::{NodeProblem, has_stopped_for_good};
 pub use self::stop::problems_without;
 
 /// The number of entries that a replica in sync may lack.
@@ -146,6 +146,8 @@ struct Checks<'a> {
     listener: Option<&'a str>,
     /// The replicas of each Raft group, by the key of its log.
     replicas: BTreeMap<&'a [u8], Vec<(NodeId, &'a ReplicaDescription)>>,
+    /// The nodes on which a replica has stopped, by the same key.
+    stopped: BTreeMap<&'a [u8], Vec<NodeId>>,
     problems: Vec<Problem>,
     unlisted: BTreeMap<(Severity, &'static str), (usize, &'static str)>,
 }
@@ -153,12 +155,16 @@ struct Checks<'a> {
 impl<'a> Checks<'a> {
     fn new(image: &'a MetadataImage, reports: &'a BTreeMap<NodeId, NodeReport>, listener: Option<&'a str>) -> Self {
         let mut replicas: BTreeMap<&[u8], Vec<(NodeId, &ReplicaDescription)>> = BTreeMap::new();
+        let mut stopped: BTreeMap<&[u8], Vec<NodeId>> = BTreeMap::new();
         for (node, report) in reports {
+            for problem in report.problems.iter().filter(|problem| !problem.stopped_key.is_empty()) {
+                stopped.entry(&problem.stopped_key).or_default().push(*node);
+            }
             for replica in report.replicas.iter().flatten() {
                 replicas.entry(&replica.key).or_default().push((*node, replica));
             }
         }
-        Self { image, reports, listener, replicas, problems: Vec::new(), unlisted: BTreeMap::new() }
+        Self { image, reports, listener, replicas, stopped, problems: Vec::new(), unlisted: BTreeMap::new() }
     }
 
     fn note(&mut self, severity: Severity, kind: &'static str, text: String, advice: &'static str) {
@@ -324,7 +330,10 @@ impl<'a> Checks<'a> {
         let disk = |node: &NodeId| self.reports.get(node).and_then(|report| report.disk);
         let full: Vec<&NodeId> = replicas.iter().filter(|node| disk(node).is_some_and(|disk| disk.is_full)).collect();
         let rebuilt = self.replicas(key).iter().filter(|(_, replica)| replica.is_recovering).count();
-        let (cause, advice) = if silent > replicas.len() / 2 {
+        let stopped = self.stopped_on(key);
+        let (cause, advice) = if has_stopped_for_good(assignment, stopped.len()) {
+            (format!(": it has stopped on its nodes [{}]", node_list(stopped)), reported::STOPPED_ADVICE)
+        } else if silent > replicas.len() / 2 {
             (
                 format!(": {silent} of its nodes [{assignment}] do not answer"),
                 "bring back a majority of its nodes; until then it accepts no records. If they are lost, see \

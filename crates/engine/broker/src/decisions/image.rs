@@ -17,7 +17,8 @@ impl<T> Clone for SharedImage<T> {
 
 impl<T> SharedImage<T> {
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        // A panic while the lock was held ends the replica, and with it everything that reads this image.
+        // A panic while the lock was held fails the scope of the replica, which then saves nothing of this image.
+        // Readers that serve all partitions must not panic in turn.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -14,8 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::conditions::Upkeep;
 use super::error::{GroupName, StartError};
-use crate::partition::UPLOADS_BYTES_MAX;
+use super::partitions::Withdrawals;
+use crate::partition::{UPLOADS_BYTES_MAX, partition_of};
 use crate::restore::{LastRecords, Seeding};
+use crate::runtime::PanicScope;
 use crate::shutdown::Shutdown;
 
 /// The most logs that are seeded at a time, and the most partitions that make their last uploads.
@@ -76,7 +78,7 @@ impl BucketWaits {
     }
 
     /// Begins the log of a restored partition, and returns whether that is done. Failures are reported and retried.
-    pub(super) fn seed(&self, seeding: Seeding, of: GroupName, upkeep: Upkeep) -> bool {
+    pub(super) fn seed(&self, seeding: Seeding, of: GroupName, upkeep: Upkeep, withdrawals: Withdrawals) -> bool {
         if matches!(self.take(seeding.key), Some(Work::Running(_))) {
             return false;
         }
@@ -93,9 +95,17 @@ impl BucketWaits {
                 });
             };
             while let Some(turn) = stop.run_until_cancelled(turns.acquire()).await {
-                let result = seeding.clone().run(stop.clone()).await;
+                let scope = PanicScope::default();
+                let result = scope.run(seeding.clone().run(stop.clone())).await;
                 drop(turn);
-                let Some(cause) = result.err().filter(|_| !stop.is_cancelled()) else { break };
+                if let Some(reason) = scope.failure() {
+                    withdrawals.stop(partition_of(seeding.key), &of, reason);
+                    break;
+                }
+                let Some(Err(cause)) = result else { break };
+                if stop.is_cancelled() {
+                    break;
+                }
                 report(Some(StartError::Restore { of: of.clone(), cause: Box::new(cause) }));
                 stop.run_until_cancelled(sleep(RETRY_PAUSE)).await;
             }

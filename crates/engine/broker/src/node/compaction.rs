@@ -5,12 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, ReadError};
 use highwater_types::{Offset, TopicPartition};
 
 use super::supervise::Failures;
 use super::topic_selection::TopicSelection;
 use crate::cluster_description::ClusterDescription;
+use crate::partition::PartitionHandle;
 use crate::router::Router;
 
 /// Runs a round after each pause, and at once after a round that had work.
@@ -22,26 +24,10 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
         for (id, handle) in router.open_partitions_where(|id, _| compacted.contains(&id.topic)) {
             let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
             let Some(policy) = policy else { continue };
-            let everywhere_below = match handle.waits_for_replicas() {
-                // Twice, because a replica may be filled anew from another one between the answers of these two.
-                true => compacted_everywhere(&cluster, id).await.min(compacted_everywhere(&cluster, id).await),
-                false => Offset::ZERO,
-            };
-            match handle.compact(policy, everywhere_below).await {
-                Ok(false) => {}
-                Ok(true) => {
-                    has_worked = true;
-                    if let Err(error) = handle.recount().await {
-                        tracing::debug!(%error, "cannot count the records after compaction; the counts stay too high");
-                    }
-                }
-                Err(LogError::Closed) => {}
-                Err(error) => {
-                    if let LogError::Read(ReadError::Corrupt(damage)) = &error {
-                        crate::scrub::report(handle.replica(), damage).await;
-                    }
-                    result = Err(error);
-                }
+            match handle.scope().run(compact(&cluster, id, &handle, policy)).await {
+                Some(Ok(had_work)) => has_worked |= had_work,
+                None | Some(Err(LogError::Closed)) => {}
+                Some(Err(error)) => result = Err(error),
             }
         }
         let has_failed = result.is_err();
@@ -50,6 +36,33 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
             tokio::time::sleep(pause).await;
         }
     }
+}
+
+/// Runs one pass over a partition, and returns whether it had work.
+async fn compact(
+    cluster: &ClusterDescription,
+    id: TopicPartition,
+    handle: &PartitionHandle,
+    policy: CompactionPolicy,
+) -> Result<bool, LogError> {
+    let everywhere_below = match handle.waits_for_replicas() {
+        // Twice, because a replica may be filled anew from another one between the answers of these two.
+        true => compacted_everywhere(cluster, id).await.min(compacted_everywhere(cluster, id).await),
+        false => Offset::ZERO,
+    };
+    let result = handle.compact(policy, everywhere_below).await;
+    match &result {
+        Ok(true) => {
+            if let Err(error) = handle.recount().await {
+                tracing::debug!(%error, "cannot count the records after compaction; the counts stay too high");
+            }
+        }
+        Err(LogError::Read(ReadError::Corrupt(damage))) => {
+            crate::scrub::report(handle.replica(), damage).await;
+        }
+        Ok(false) | Err(_) => {}
+    }
+    result
 }
 
 /// Returns the offset below which every replica of a partition is compacted; zero if one does not answer.

@@ -67,7 +67,7 @@ fn holders(router: &Router) -> BTreeMap<TopicHolder, Held> {
         // Without logins, every client may delete the topics of the others anyway.
         if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
             let held = holders.entry(topic.holder()).or_default();
-            held.bytes += handle.allocated_bytes();
+            held.bytes += handle.scope().call(|| handle.allocated_bytes()).unwrap_or(0);
             held.topics.push(id.topic);
         }
     }

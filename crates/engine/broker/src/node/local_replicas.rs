@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use crate::controller::METADATA_LOG;
 use crate::pace::Pace;
 use crate::partition::{log_key, partition_of};
+use crate::planted::{self, Site};
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Open, OpenPartitions};
 
@@ -43,7 +44,8 @@ impl LocalReplicas {
         let all = keys.is_empty().then(|| partitions.iter()).into_iter().flatten();
         for (id, handle) in ids.filter_map(|id| partitions.get_key_value(&id)).chain(all) {
             let key = log_key(*id).to_bytes();
-            replicas.insert(key, with_records(describe(key, &handle.replica().status()), handle));
+            let replica = handle.replica();
+            replicas.extend(replica.scope().call(|| (key, with_records(describe(key, &replica.status()), handle))));
         }
         ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
     }
@@ -114,6 +116,7 @@ fn describe_peer(status: &ReplicaStatus, peer: &PeerProgress) -> PeerDescription
 }
 
 fn with_records(description: ReplicaDescription, open: &Open) -> ReplicaDescription {
+    planted::pass(Site::Description, open.replica().group());
     let size_bytes = open.size_bytes();
     let description = ReplicaDescription { disk_bytes: open.log().disk_bytes(), ..description };
     let Some(handle) = open.partition() else { return ReplicaDescription { size_bytes, ..description } };

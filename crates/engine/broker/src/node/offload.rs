@@ -80,8 +80,8 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
     let (mut rounds, mut expiries) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut topics, mut pace) = (TopicSelection::default(), Pace::default());
     let work = async |id, mut turn: Turn, scope| {
-        let result = round(&router, id, &memory, &mut turn.progress, scope).await;
-        (id, turn, result)
+        let result = router.scope_of(id).run(round(&router, id, &memory, &mut turn.progress, scope)).await;
+        (id, turn, result.unwrap_or(Ok(false)))
     };
     loop {
         tokio::select! {

@@ -12,16 +12,18 @@ use std::time::Duration;
 
 use highwater_metadata::{MetadataImage, TopicSettings};
 use highwater_storage::{Flusher, Log, RetentionPolicy};
-use highwater_types::{EntryId, NodeId, Offset, TopicId};
+use highwater_types::{EntryId, NodeId, Offset, TopicPartition};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::error::GroupName;
 use super::idle_partitions::{Maintained, Place};
+use super::partitions::Withdrawals;
 use super::supervise::{Failures, NodeFailure};
 use crate::clock::Clock;
 use crate::coordinator::Coordinator;
 use crate::partition::Partition;
+use crate::planted::{self, Site};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure};
 use crate::router::Router;
 
@@ -34,6 +36,8 @@ const CHECKPOINT_DEFERRALS: u8 = 2;
 
 /// A Raft group that runs on this node until it is closed.
 pub(super) trait OpenGroup: Send + Sync + 'static {
+    fn replica(&self) -> &Replica;
+
     /// Gives the Raft group its first members, unless it has some.
     fn bootstrap(&self, voters: &[NodeId]) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
@@ -55,15 +59,20 @@ pub(super) trait OpenGroup: Send + Sync + 'static {
 }
 
 impl OpenGroup for Partition {
+    fn replica(&self) -> &Replica {
+        Self::replica(self)
+    }
+
     async fn bootstrap(&self, voters: &[NodeId]) -> Result<(), ReplicaError> {
         self.begin(voters).await
     }
 
     async fn maintain(&self, settings: Option<TopicSettings>, defers_checkpoint: bool) -> Result<(), ReplicaError> {
         match defers_checkpoint {
-            true => self.handle().replica().maintain_log().await?,
+            true => self.replica().maintain_log().await?,
             false => Self::maintain(self).await?,
         }
+        planted::pass(Site::Retention, self.replica().group());
         match settings {
             Some(settings) => self.apply_settings(&settings).await,
             None => Ok(()),
@@ -72,7 +81,7 @@ impl OpenGroup for Partition {
 
     fn may_become_idle(&self) -> bool {
         // An entry that is applied later needs a checkpoint, although the log does not change.
-        let status = self.handle().replica().status();
+        let status = self.replica().status();
         status.applied_index == status.last_index && !self.has_space_to_free()
     }
 
@@ -86,6 +95,10 @@ impl OpenGroup for Partition {
 }
 
 impl OpenGroup for Coordinator {
+    fn replica(&self) -> &Replica {
+        Self::replica(self)
+    }
+
     async fn bootstrap(&self, voters: &[NodeId]) -> Result<(), ReplicaError> {
         self.begin(voters).await
     }
@@ -118,7 +131,7 @@ pub(super) struct PartitionLifecycle<G> {
     pub(super) place: Place,
     /// Set while maintenance is skipped, because it would only delay the opening of other partitions.
     pub(super) is_postponed: watch::Receiver<bool>,
-    pub(super) topic: TopicId,
+    pub(super) id: TopicPartition,
     pub(super) name: GroupName,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
     pub(super) failures: Failures,
@@ -126,8 +139,7 @@ pub(super) struct PartitionLifecycle<G> {
     pub(super) pause: Duration,
     /// Set if this replica bootstraps the Raft group when no other one does.
     pub(super) fallback: Option<FallbackBootstrap>,
-    /// Asks for the partition to be opened anew if its log is marked to be set aside, and returns whether it is.
-    pub(super) reopen: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(super) withdrawals: Withdrawals,
 }
 
 /// The plan of a replica to bootstrap a Raft group when no other one does.
@@ -142,50 +154,76 @@ pub(super) struct FallbackBootstrap {
 impl<G: OpenGroup> PartitionLifecycle<G> {
     /// Maintains the partition until `closing`, then finishes accepted work and closes it.
     pub(super) async fn run(self, closing: impl Future<Output = ()>) {
-        let Self { partition, log, place, is_postponed, topic, name, images, failures, pause, reopen, .. } = self;
         tokio::pin!(closing);
-        {
-            let mut ticks = ticks(pause);
-            let bootstrap = bootstrap_late(&name, &partition, &failures, self.fallback);
-            tokio::pin!(bootstrap);
-            let (mut is_bootstrapped, mut woken, mut deferrals) = (false, None, CHECKPOINT_DEFERRALS);
-            loop {
-                let maintenance = async {
-                    until_due(&mut ticks, &mut woken).await;
-                    if *is_postponed.borrow() {
-                        return Ok(());
-                    }
-                    let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
-                    let state = log.state();
-                    let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
-                    let is_idle = !defers && place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
-                    deferrals = deferrals.saturating_sub(1);
-                    // On the heap, like the shutdown, so that an idle partition does not hold its memory.
-                    Box::pin(partition.maintain(settings.clone(), defers)).await?;
-                    let is_idle = is_idle && partition.may_become_idle();
-                    woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
-                    Ok::<(), ReplicaError>(())
-                };
-                tokio::select! {
-                    biased;
-                    () = &mut closing => break,
-                    failure = partition.failed() => {
-                        // After a power loss, the other replicas of such a topic may have gone on without this one.
-                        let deferred = images.borrow().topic_by_id(topic).and_then(|topic| topic.settings.deferred_sync());
-                        if deferred.is_none() || !reopen() {
-                            failures.report(NodeFailure::GroupStopped { group: name.clone(), reason: failure.reason });
-                        }
-                        closing.as_mut().await;
-                        break;
-                    },
-                    () = &mut bootstrap, if !is_bootstrapped => is_bootstrapped = true,
-                    result = maintenance => failures.upkeep.note(&name, result),
+        let replica = self.partition.replica().clone();
+        let scope = replica.scope();
+        let is_closing = tokio::select! {
+            biased;
+            () = &mut closing => true,
+            _ = scope.failed() => false,
+            _ = scope.run(self.maintain_until_failure()) => false,
+        };
+        if let Some(reason) = scope.failure() {
+            self.withdrawals.stop(self.id, &self.name, reason);
+            // Its state may be half changed, so it records no leases and writes no last checkpoint.
+            replica.stop_abruptly().await;
+        }
+        if !is_closing {
+            closing.await;
+        }
+        drop((self.place, self.log));
+        self.failures.upkeep.forget(&self.name);
+        if scope.run(Box::pin(self.partition.shutdown())).await.is_none() {
+            replica.stop_abruptly().await;
+            scope.run(replica.shutdown()).await;
+        }
+    }
+
+    async fn maintain_until_failure(&self) {
+        let Self { partition, log, place, is_postponed, name, images, failures, .. } = self;
+        let topic = self.id.topic;
+        let mut ticks = ticks(self.pause);
+        let bootstrap = bootstrap_late(name, partition, failures, self.fallback.clone());
+        tokio::pin!(bootstrap);
+        let mut is_bootstrapped = false;
+        let mut woken = None;
+        let mut deferrals = CHECKPOINT_DEFERRALS;
+        loop {
+            let maintenance = async {
+                until_due(&mut ticks, &mut woken).await;
+                if *is_postponed.borrow() {
+                    return Ok(());
                 }
+                let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
+                let state = log.state();
+                let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
+                let is_idle = !defers && place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
+                deferrals = deferrals.saturating_sub(1);
+                // On the heap, like the shutdown, so that an idle partition does not hold its memory.
+                Box::pin(partition.maintain(settings.clone(), defers)).await?;
+                let is_idle = is_idle && partition.may_become_idle();
+                woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
+                Ok::<(), ReplicaError>(())
+            };
+            tokio::select! {
+                biased;
+                failure = partition.failed() => return self.report(failure),
+                () = &mut bootstrap, if !is_bootstrapped => is_bootstrapped = true,
+                result = maintenance => failures.upkeep.note(name, result),
             }
         }
-        drop((place, log));
-        failures.upkeep.forget(&name);
-        Box::pin(partition.shutdown()).await;
+    }
+
+    /// Ends the node for a failure of the disk or of the log, which a restart deals with.
+    fn report(&self, failure: ReplicaFailure) {
+        if self.partition.replica().scope().failure().is_some() {
+            return;
+        }
+        // After a power loss, the other replicas of such a topic may have gone on without this one.
+        let deferred = self.images.borrow().topic_by_id(self.id.topic).and_then(|topic| topic.settings.deferred_sync());
+        if deferred.is_none() || !self.withdrawals.reopen_if_damaged(self.id) {
+            self.failures.report(NodeFailure::GroupStopped { group: self.name.clone(), reason: failure.reason });
+        }
     }
 }
 
@@ -244,7 +282,7 @@ pub(super) async fn maintain_metadata(
 ) {
     tokio::pin!(closing);
     let mut ticks = ticks(pause);
-    loop {
+    let reason = loop {
         let maintenance = async {
             ticks.tick().await;
             replica.maintain().await?;
@@ -257,13 +295,13 @@ pub(super) async fn maintain_metadata(
         tokio::select! {
             biased;
             () = &mut closing => return,
-            failure = replica.failed() => {
-                failures.report(NodeFailure::GroupStopped { group: GroupName::Metadata, reason: failure.reason });
-                return closing.as_mut().await;
-            },
+            failure = replica.failed() => break failure.reason,
+            reason = replica.scope().failed() => break reason.to_owned(),
             result = maintenance => failures.upkeep.note(GroupName::Metadata, result),
         }
-    }
+    };
+    failures.report(NodeFailure::GroupStopped { group: GroupName::Metadata, reason });
+    closing.await;
 }
 
 /// Returns the ticks of the maintenance. The first one comes after one pause, so the ticks of groups that were opened

@@ -15,6 +15,7 @@
 
 mod free_memory;
 mod opening;
+mod withdrawals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -29,6 +30,7 @@ use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::{Semaphore, watch};
 
 use self::free_memory::FreeMemory;
+pub(super) use self::withdrawals::Withdrawals;
 use super::bucket_waits::BucketWaits;
 use super::conditions::{Conditions, DiskProbe, OPENING, Signs};
 use super::desired_partitions::{DesiredPartition, desired_among, desired_partitions};
@@ -43,7 +45,7 @@ use crate::partition::{ColdReads, TopicReaders, log_key};
 use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::restore::LastRecords;
-use crate::router::OpenPartitions;
+use crate::router::{OpenPartitions, StoppedReplicas};
 use crate::runtime::blocking;
 use crate::shutdown::Shutdown;
 use crate::transactions::Transactions;
@@ -84,6 +86,7 @@ pub(super) struct PartitionsSpec {
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
     /// The table that the router reads.
     pub(super) table: watch::Sender<OpenPartitions>,
+    pub(super) stopped: StoppedReplicas,
     pub(super) failures: Failures,
     pub(super) maintenance_pause: Duration,
     pub(super) network: PeerNetwork,
@@ -109,8 +112,7 @@ pub(super) struct Partitions {
     is_current: watch::Sender<bool>,
     /// Set while the only node of a cluster opens its partitions, and so acknowledges nothing.
     is_starting_alone: watch::Sender<bool>,
-    /// The partitions that have given up their logs, and are to be opened with new ones.
-    to_reopen: watch::Sender<Vec<TopicPartition>>,
+    withdrawals: Withdrawals,
     bucket_waits: BucketWaits,
 }
 
@@ -121,6 +123,11 @@ impl Partitions {
 
     pub(super) fn new(spec: PartitionsSpec) -> Self {
         let cold_reads = ColdReads::new(COLD_READS_MAX);
+        let withdrawals = Withdrawals {
+            data: Arc::clone(&spec.data),
+            to_close: watch::Sender::default(),
+            stopped: spec.stopped.clone(),
+        };
         Self {
             spec,
             running: Mutex::default(),
@@ -129,7 +136,7 @@ impl Partitions {
             idle: Arc::default(),
             is_current: watch::Sender::new(false),
             is_starting_alone: watch::Sender::new(false),
-            to_reopen: watch::Sender::default(),
+            withdrawals,
             bucket_waits: BucketWaits::new(),
         }
     }
@@ -180,16 +187,19 @@ impl Partitions {
     pub(super) async fn follow(self: Arc<Self>, stop: impl Future<Output = ()>) {
         tokio::pin!(stop);
         let (mut images, mut is_current) = (self.spec.images.clone(), self.is_current.subscribe());
-        let (mut free_memory, mut to_reopen) = (FreeMemory::default(), self.to_reopen.subscribe());
+        let mut free_memory = FreeMemory::default();
+        let mut to_close = self.withdrawals.to_close.subscribe();
         // The revision of the last current image that was carried out completely.
         let (mut reached, mut is_in_series) = (None, false);
         loop {
             if let Some(reached) = reached.filter(|_| is_in_series) {
                 gather_changes(&mut images, reached).await;
             }
-            let damaged = self.to_reopen.send_replace(Vec::new());
-            reached = reached.filter(|_| damaged.is_empty());
-            stream::iter(damaged).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
+            let withdrawn = self.withdrawals.to_close.send_replace(Vec::new());
+            if !withdrawn.is_empty() {
+                reached = None;
+            }
+            stream::iter(withdrawn).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
 
             let was_current = *is_current.borrow_and_update();
             let image = Arc::clone(&images.borrow_and_update());
@@ -208,7 +218,7 @@ impl Partitions {
                 changed = images.changed() => if changed.is_err() { return },
                 _confirmed = is_current.changed() => {},
                 () = self.bucket_waits.ended.notified() => reached = None,
-                _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
+                _asked = to_close.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
                 () = tokio::time::sleep(due.unwrap_or_default()), if due.is_some() => free_memory.give_back().await,
             }
@@ -247,8 +257,13 @@ impl Partitions {
                 }
             }
         }
-        to_open.retain(|id, _| !busy.contains(&log_key(*id)));
         stream::iter(outdated).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
+        // A partition that has moved away and back gets a new log, and with it another chance.
+        self.spec
+            .stopped
+            .lock()
+            .retain(|id| self.running().contains_key(id) || to_open.get(id).is_some_and(is_prepared));
+        to_open.retain(|id, _| !busy.contains(&log_key(*id)));
         if is_current {
             gone.retain(|id| self.bucket_waits.upload(log_key(*id), || self.last_records(image, *id)));
             stream::iter(gone).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;

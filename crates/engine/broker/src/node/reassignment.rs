@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
 use highwater_metadata::{Assignment, Command, Leading, Member, MetadataImage, NodeState, better_leader};
@@ -113,7 +114,9 @@ impl ReassignmentExecutor {
             if pace.is_due(count, calm_checks < CALM_CHECKS || self.disk_space.is_scarce_here()) {
                 for step in find_steps(&self, &image, &mut history, &busy, STEPS_MAX - in_progress.len()) {
                     busy.insert(step.partition);
-                    in_progress.push(self.carry_out(step));
+                    let partition = step.partition;
+                    let scope = step.replica.scope().clone();
+                    in_progress.push(scope.run(self.carry_out(step)).map(move |_| partition));
                 }
                 let is_calm = busy.is_empty() && !history.is_waiting();
                 calm_checks = if is_calm { calm_checks.saturating_add(1) } else { 0 };
@@ -234,8 +237,8 @@ impl ReassignmentExecutor {
         in_sync.into_iter().find(is_ready)
     }
 
-    /// Carries out one step, and returns its partition.
-    async fn carry_out(&self, step: Step) -> TopicPartition {
+    /// Carries out one step.
+    async fn carry_out(&self, step: Step) {
         let Step { partition, replica, generation, action } = step;
         let group = replica.group().to_owned();
         match action {
@@ -248,7 +251,6 @@ impl ReassignmentExecutor {
             },
             Action::MatchMembers => self.match_members(partition, &replica, generation).await,
         }
-        partition
     }
 
     /// Gives the Raft group the members that this generation of its assignment requires, and reports a finished move.

@@ -165,6 +165,7 @@ impl Node {
             clock,
             images: image,
             table,
+            stopped: router.stopped.clone(),
             failures: base.failures.clone(),
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),

@@ -3,6 +3,7 @@
 //! Owns: the one place where such a failure is noted, and the supervision of the node's own tasks.
 //!
 //! Why: a task or a Raft core that panicked is silent, and a node that continues without it looks healthy but is not.
+//! A panic in the work for one partition does not come here: it stops only that replica (`docs/adr/174`).
 
 use highwater_storage::{Flusher, Poisoned, StartMark};
 use highwater_types::NodeId;

@@ -24,6 +24,7 @@ use crate::router::RouteError;
 mod formation_on_simulated_disks;
 mod on_a_simulated_disk;
 mod restore;
+mod stopped;
 
 fn options(dir: &TempDir) -> NodeOptions {
     let mut options = NodeOptions::new(dir.path().join("data"), "127.0.0.1:7400");

@@ -34,7 +34,7 @@ use self::pass::{AbortMarkers, Limits, Pass};
 use self::superseded::Reach;
 use super::PartitionHandle;
 use crate::decisions::SharedImage;
-use crate::planted::{Bug, is_planted};
+use crate::planted::{self, Bug, Site, is_planted};
 use crate::runtime::blocking;
 
 /// Into how many steps the time for which tombstones stay is divided. Each step may cost a pass.
@@ -139,6 +139,7 @@ impl PartitionHandle {
     pub(crate) async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) -> Result<bool, LogError> {
         let now = self.clock.trusted();
         self.compaction.lock().advance_time(&policy, now);
+        planted::pass(Site::Compaction, self.replica().group());
         let progress @ Progress { resets, .. } = self.compaction.lock().clone();
         if !self.reader.log.damaged_segments().is_empty() {
             return Ok(false);

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use highwater_groups::transaction::Transaction;
+use highwater_runtime::PanicScope;
 use highwater_storage::Log;
 use highwater_types::batch::{Marker, Record, ValidBatch};
 use highwater_types::{Offset, OffsetRange, ProducerId, Timestamp, Watermarks};
@@ -260,6 +261,11 @@ impl PartitionHandle {
     /// Returns the underlying replica, through which members and the leader are changed.
     pub fn replica(&self) -> &Replica {
         &self.reader.replica
+    }
+
+    /// Returns the scope for work on this partition. A panic in it stops this replica, and nothing else.
+    pub fn scope(&self) -> &PanicScope {
+        self.replica().scope()
     }
 
     /// Returns the idempotent producers in the partition's table, sorted by id.

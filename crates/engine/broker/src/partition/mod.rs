@@ -203,8 +203,8 @@ impl Partition {
             open_since,
         }));
         let task_ended = CancellationToken::new();
-        let writer = spawn_watched(&task_ended, writer.run());
-        let queues = spawn_watched(&task_ended, queue_task.run(stop.clone().cancelled_owned()));
+        let writer = spawn_watched(&task_ended, replica.scope().run(writer.run()));
+        let queues = spawn_watched(&task_ended, replica.scope().run(queue_task.run(stop.clone().cancelled_owned())));
 
         Ok(Self { handle, replica, clock, warned_below: AtomicU64::new(0), stop, writer, queues, task_ended })
     }
@@ -212,6 +212,10 @@ impl Partition {
     /// Returns a handle for fronts.
     pub fn handle(&self) -> PartitionHandle {
         self.handle.clone()
+    }
+
+    pub(crate) const fn replica(&self) -> &Replica {
+        &self.replica
     }
 
     /// Waits until this replica leads and serves.
@@ -231,7 +235,7 @@ impl Partition {
         self.replica.initialize_if_new(first_voters).await
     }
 
-    /// Resolves when the replica or one of the tasks stops by itself; the node cannot continue after that.
+    /// Resolves when the replica or one of the tasks stops by itself.
     pub async fn failed(&self) -> ReplicaFailure {
         tokio::select! {
             // The replica's failure is the cause; a task that ended may be a consequence of it.
@@ -270,10 +274,10 @@ impl Partition {
 }
 
 /// Spawns a task that cancels `ended` when it ends, even by a panic.
-fn spawn_watched(ended: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+fn spawn_watched(ended: &CancellationToken, task: impl Future + Send + 'static) -> JoinHandle<()> {
     let guard = ended.clone().drop_guard();
     // An async block would hold the memory of the task twice.
-    tokio::spawn(task.map(move |()| drop(guard)))
+    tokio::spawn(task.map(move |_| drop(guard)))
 }
 
 pub(crate) fn log_key(id: TopicPartition) -> LogKey {

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 pub(crate) use self::upload::UPLOADS_BYTES_MAX;
 use super::{DeleteError, PartitionHandle, ReadError};
+use crate::planted::{self, Site};
 
 /// With so many objects that could not be deleted, the catalog takes no further ones.
 const GARBAGE_MAX: usize = 1_024;
@@ -88,6 +89,7 @@ impl PartitionHandle {
 
     /// Does one round, with at most one upload of records. Returns whether another one should follow at once.
     pub(crate) async fn offload(&self, given: Offload<'_>) -> Result<bool> {
+        planted::pass(Site::Offload, self.replica().group());
         self.as_leader(given, |mut round| async move {
             let tiered = round.keep_tiered().await;
             Ok(round.keep_copy().await? | tiered?)

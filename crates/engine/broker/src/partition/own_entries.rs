@@ -41,7 +41,7 @@ impl OwnEntries {
         let (replica, log, space) = (reader.replica.clone(), reader.log.clone(), self.space.clone());
         // A task of its own, because the caller may be cancelled while the space must stay claimed until the entry is
         // in the log. The task ends with the replica at the latest.
-        let proposed = tokio::spawn(async move {
+        let proposed = tokio::spawn(reader.replica.scope().run(async move {
             let needed = space.claim(Writes::Own, bytes) + OWN_BYTES_MAX;
             let proposed = match log.reserve_urgently(needed) {
                 Ok(()) => replica.submit(proposal).await.await.map_err(DeleteError::from),
@@ -51,8 +51,8 @@ impl OwnEntries {
             space.claim(Writes::Own, 0);
             drop(turn);
             proposed
-        });
-        let _committed: Committed = proposed.await.map_err(|_| DeleteError::OutcomeUnknown)??;
+        }));
+        let _committed: Committed = proposed.await.ok().flatten().ok_or(DeleteError::OutcomeUnknown)??;
         Ok(())
     }
 }

@@ -42,6 +42,7 @@ use super::producers::{ProducerLimits, Producers, codec};
 use super::remote::SharedCatalog;
 use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
+use crate::planted::{self, Site};
 use crate::queues::SharedQueues;
 use crate::raft::{ApplyError, GroupState, RestoreError};
 
@@ -218,6 +219,7 @@ impl GroupState for PartitionState {
             EntryKind::Data => {
                 let header = BatchHeader::read(&entry.payload).map_err(|error| fails(error.to_string()))?;
                 self.producers.lock().apply(entry.base_offset, &header);
+                planted::pass(Site::Apply, &self.name);
                 let crc = (!header.is_compacted()).then_some(header.crc);
                 self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
                 let offsets = OffsetRange::new(entry.base_offset, entry.next_offset());
@@ -284,6 +286,7 @@ impl GroupState for PartitionState {
         if let Some(table) = self.transactions.lock().to_bytes() {
             put_counted(&mut out, VERSION_WITH_TRANSACTIONS, &table);
         }
+        planted::pass(Site::SaveState, &self.name);
         if !keys.is_empty() {
             out.put_u8(VERSION_WITH_KEYS);
             keys.encode(&mut out);
@@ -317,6 +320,7 @@ impl GroupState for PartitionState {
             bytes => QueuesImage::from_bytes(bytes).map_err(|error| fails(error.to_string()))?,
         };
         *self.producers.lock() = table;
+        planted::pass(Site::LoadState, &self.name);
         self.deleted_below.follow(queues.erased());
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;

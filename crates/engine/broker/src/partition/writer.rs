@@ -56,6 +56,7 @@ use super::state::{SharedKeys, SharedProducers};
 use super::ticket::Reply;
 use super::transactions::{Newest, SharedTransactions};
 use crate::clock::Clock;
+use crate::planted::{self, Site};
 use crate::raft::{
     Appended, Committed, InFlightProposals, Leadership, Proposal, ProposalGuard, ProposeError, ProposeTicket, Replica,
 };
@@ -273,6 +274,7 @@ impl Writer {
             }
         }
         self.submit(accepted).await;
+        planted::pass(Site::Writer, self.replica.group());
     }
 
     async fn submit(&mut self, accepted: Vec<Accepted>) {

@@ -29,6 +29,7 @@ use super::scan::{Purpose, Scanned, scan};
 use crate::clock::{Clock, Times};
 use crate::decisions::{Batch, Decider, DecisionTask, Limits, Refusable, Refusal, ReplySender, SharedImage, TaskClock};
 use crate::partition::{Reader, Space, Writes};
+use crate::planted::{self, Site};
 
 /// The capacity of the request queue; at this limit, senders wait.
 pub(crate) const REQUESTS_WAITING_MAX: usize = 256;
@@ -191,6 +192,7 @@ impl Decider for QueueGroups {
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
+        planted::pass(Site::Decider, self.reader.replica.group());
         if self.is_following(state) {
             return self.answer_for_standby(request);
         }

@@ -136,10 +136,11 @@ impl Archive {
             let led = *coordinator.leadership().borrow();
             if led.serves_writes {
                 let groups = coordinator.image();
-                self.store_if_due(stored, copies::of_coordinator(id), led, groups.revision(), move || {
-                    groups.to_bytes()
-                })
-                .await?;
+                let storing =
+                    self.store_if_due(stored, copies::of_coordinator(id), led, groups.revision(), move || {
+                        groups.to_bytes()
+                    });
+                coordinator.replica().scope().run(storing).await.transpose()?;
             }
         }
         Ok(())
@@ -172,7 +173,8 @@ impl Archive {
         }
         let (at, taken, open) = (self.clock.instant(), self.clock.now(), self.router.open_partitions());
         let encode = move || {
-            let outlines: Vec<_> = open.into_iter().map(|(id, handle)| (id, handle.outline())).collect();
+            let outlines: Vec<_> =
+                open.into_iter().filter_map(|(id, handle)| handle.scope().call(|| (id, handle.outline()))).collect();
             wire::encode_entry(copies::FORMAT, &outlines)
         };
         let state = blocking(encode).await.map_err(|_| TierError::Stopped)?;

@@ -114,11 +114,12 @@ impl LastRecords {
             Offload { settings: &self.topic.settings, metadata: None, memory, progress: &mut Progress::default() };
         let upload = async {
             let _turn = turns.acquire().await;
-            self.handle.offload_last(given).await
+            self.handle.scope().run(self.handle.offload_last(given)).await
         };
         let reason = match tokio::time::timeout_at(self.deadline, upload.boxed()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
+            Ok(Some(Ok(()))) => return,
+            Ok(Some(Err(error))) => error.to_string(),
+            Ok(None) => "the upload has panicked".to_owned(),
             Err(_) => "the bucket is too slow".to_owned(),
         };
         let partition = self.handle.replica().group();

@@ -69,7 +69,7 @@ impl Scrub {
     pub(super) async fn check_piece(&self, key: LogKey, place: CheckPlace) -> Option<Checked> {
         let replica = self.logs.replica(key)?;
         let (log, bytes) = (replica.log().clone(), self.options.bytes_per_second.clamp(CHARGED_BYTES_MIN, PIECE_BYTES));
-        let checked = blocking(move || log.check(place, bytes)).await.ok()?;
+        let checked = replica.scope().run(blocking(move || log.check(place, bytes))).await?.ok()?;
         if let Err(LogError::File(error)) = &checked {
             tracing::warn!(group = replica.group(), %error, "the background check leaves this log to its next pass");
         }

@@ -42,7 +42,8 @@ impl Scrub {
                 let Some(replica) = self.logs.replica(key) else { continue };
                 for segment in replica.log().damaged_segments() {
                     let id = (key, segment.number);
-                    stuck.extend(self.attempt(&replica, &segment, before.remove(&id)).await.map(|left| (id, left)));
+                    let attempted = replica.scope().run(self.attempt(&replica, &segment, before.remove(&id))).await;
+                    stuck.extend(attempted.flatten().map(|left| (id, left)));
                     keys.insert(key);
                 }
             }

@@ -2,7 +2,7 @@
 
 use highwater_groups::consumer::Command;
 use highwater_groups::transaction::Status;
-use highwater_types::TopicPartition;
+use highwater_types::{ErrorCode, TopicPartition};
 
 use super::{Call, CallError, Reply, Transactions};
 use crate::coordinator::CoordinatorError;
@@ -11,7 +11,13 @@ use crate::router::Open;
 
 impl Transactions {
     pub(super) async fn answer(&self, at: TopicPartition, call: Call) -> Result<Reply, CallError> {
-        match (self.router.opened(at).ok_or_else(CallError::no_leader)?, call) {
+        let open = self.router.opened(at).ok_or_else(CallError::no_leader)?;
+        let answer = open.replica().scope().run(self.answer_at(at, &open, call)).await;
+        answer.ok_or_else(|| CallError::new(ErrorCode::OutcomeUnknown, "a partition of the transaction has stopped"))?
+    }
+
+    async fn answer_at(&self, at: TopicPartition, open: &Open, call: Call) -> Result<Reply, CallError> {
+        match (open, call) {
             (Open::Coordinator(coordinator), Call::Decide { id, command }) => {
                 let answer = coordinator.decide_transaction(id.clone(), command).await?;
                 let answer =

@@ -20,10 +20,8 @@ mod with_core;
 
 use std::collections::VecDeque;
 use std::fmt::Display;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use futures_util::FutureExt;
 use highwater_storage::framed_bytes;
 use highwater_types::EntryId;
 
@@ -40,6 +38,7 @@ use super::steady;
 use super::supervisor::Supervisor;
 use super::view::{SharedView, View};
 use crate::planted::{Bug, is_planted};
+use crate::runtime::PanicScope;
 
 /// What both states of a replica work with.
 pub(super) struct Driver {
@@ -77,10 +76,10 @@ impl From<Stopped> for End {
 
 impl Driver {
     /// Runs until the inbox is closed or the replica fails.
-    pub(super) async fn run(mut self: Box<Self>, core: RunningCore) {
-        let end = match AssertUnwindSafe(self.alternate(core)).catch_unwind().await {
-            Ok(Err(end)) => end,
-            Err(_panic) => End::failed("its task panicked; see the log"),
+    pub(super) async fn run(mut self: Box<Self>, core: RunningCore, scope: PanicScope) {
+        let end = match scope.run(self.alternate(core)).await {
+            Some(Err(end)) => end,
+            None => End::failed("its task panicked; see the log"),
         };
         self.inbox.close();
         let last = View { is_leader: false, leader: None, peers: Vec::new(), ..self.view.get() };

@@ -24,6 +24,7 @@ use super::view::{SharedView, View};
 use super::wire::{AppendResponse, Reply, Request, SnapshotPart};
 use super::{admission, codec, joined};
 use crate::disk_gate::DiskGate;
+use crate::runtime::PanicScope;
 
 /// More than what openraft writes by itself between two reservations: the members of a Raft group and their changes, and
 /// the entry with which a leader begins. A caller that reserves space for other entries adds this, because reservations do
@@ -41,6 +42,7 @@ pub(crate) struct RaftGroup {
     pub(super) timer: Arc<ReplicaTimer>,
     pub(super) damage: DamageHandler,
     pub(super) disk_gate: DiskGate,
+    pub(super) scope: PanicScope,
     /// The bytes of the appends that openraft has not answered yet.
     arriving_bytes: Arc<AtomicU64>,
     snapshot: IncomingSnapshot,
@@ -69,10 +71,25 @@ impl RaftGroup {
         timer: Arc<ReplicaTimer>,
         damage: DamageHandler,
         disk_gate: DiskGate,
+        scope: PanicScope,
     ) -> Self {
         let (arriving_bytes, snapshot) = (Arc::default(), IncomingSnapshot::default());
         let (state, readers) = (IncomingSnapshot::default(), Readers::default());
-        Self { inbox, view, log, recovery, timer, damage, disk_gate, arriving_bytes, snapshot, state, saved, readers }
+        Self {
+            inbox,
+            view,
+            log,
+            recovery,
+            timer,
+            damage,
+            disk_gate,
+            scope,
+            arriving_bytes,
+            snapshot,
+            state,
+            saved,
+            readers,
+        }
     }
 
     /// Answers a request of another node. The error is a text.

@@ -3,13 +3,16 @@
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, RwLock, Weak};
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
 use super::coalesced_heartbeats;
+use super::inbox::Stopped;
 use super::raft_group::RaftGroup;
 use super::wire::{self, Received};
 use crate::peer::{Frame, RaftRequests};
@@ -132,6 +135,10 @@ impl RaftRequests for WeakRaftGroups {
         let Some(group) = groups.get(key) else {
             return Box::pin(std::future::ready(Err(format!("it has no replica of group {key}"))));
         };
-        Box::pin(async move { group.answer(from, request).await.map(|reply| wire::encode_reply(&reply)) })
+        Box::pin(async move {
+            // A panic would end the link, which all Raft groups share.
+            let answered = AssertUnwindSafe(group.answer(from, request)).catch_unwind().await;
+            group.scope.note(answered).ok_or(Stopped)?.map(|reply| wire::encode_reply(&reply))
+        })
     }
 }

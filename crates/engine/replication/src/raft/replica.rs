@@ -11,6 +11,7 @@ mod error;
 mod guards;
 mod maintenance;
 mod open;
+mod scoped_state;
 mod shared_checkpoints;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use super::raft_group::RaftGroup;
 use super::raft_groups::Registration;
 use super::supervisor::{Leadership, ReplicaFailure};
 use crate::clock::Clock;
+use crate::runtime::PanicScope;
 
 /// A handle to a replica, which runs until [`Replica::shutdown`]. Cheap to clone; clones share state.
 #[derive(Clone)]
@@ -58,6 +60,17 @@ struct Inner {
     stop: CancellationToken,
     /// The replica's own tasks, and openraft's as long as they hold the log.
     tasks: TaskTracker,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        // After a panic while it was being opened, the replica has no owner that could end its tasks.
+        let group = &self.registration.group;
+        if std::thread::panicking() || group.scope.failure().is_some() {
+            self.stop.cancel();
+            group.inbox.close();
+        }
+    }
 }
 
 impl Replica {
@@ -100,6 +113,11 @@ impl Replica {
         &self.0.group
     }
 
+    /// Returns the scope in which all work for this replica has to run. Its owner stops the replica when that fails.
+    pub fn scope(&self) -> &PanicScope {
+        &self.raft_group().scope
+    }
+
     /// Returns the feature level that every node supports. Entries that need a higher one must not be proposed.
     pub fn feature_level(&self) -> FeatureLevel {
         self.0.network.feature_level()
@@ -139,7 +157,7 @@ impl Replica {
         served.map_err(|_| self.raft_error(&"it has stopped"))
     }
 
-    /// Resolves when the replica has failed, after which the node cannot continue. Never resolves after a shutdown.
+    /// Resolves when the replica has failed. Never resolves after a shutdown.
     pub async fn failed(&self) -> ReplicaFailure {
         let mut failure = self.0.failure.clone();
         loop {

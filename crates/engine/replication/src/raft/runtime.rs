@@ -1,12 +1,14 @@
-//! The runtime of openraft: tokio, except for the random numbers, which a simulation takes from its seed.
+//! The runtime of openraft: tokio, except for the random numbers, which a simulation takes from its seed. Its
+//! tasks belong to the [`PanicScope`] of their replica.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 use rand_core::{Rng, TryRng};
 
-use crate::runtime::seeded;
+use crate::runtime::{PanicScope, seeded};
 
 /// tokio, with the random numbers of [`crate::runtime`].
 #[derive(Debug)]
@@ -55,7 +57,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        let scoped = PanicScope::current().unwrap_or_default().run(future);
+        TokioRuntime::spawn(scoped.map(|output| output.unwrap_or_else(|| PanicScope::resume())))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

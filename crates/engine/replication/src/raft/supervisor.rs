@@ -33,7 +33,7 @@ impl Leadership {
     }
 }
 
-/// The failure of a replica, without which the node cannot continue.
+/// The failure of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the replica of group {group} stopped: {reason}")]
 pub struct ReplicaFailure {

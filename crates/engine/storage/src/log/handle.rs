@@ -198,6 +198,12 @@ impl Log {
         }
         // The folder may be deleted next, so a checkpoint that is being written has to end first.
         drop(lock(&inner.checkpointing));
+        // A panic may have left the writer half changed, so the next open has to find the end by itself, as after a kill.
+        if inner.writer.is_poisoned() {
+            self.request_sync();
+            inner.flusher.run_round();
+            return Ok(inner.flusher.poison().check()?);
+        }
         // The next open could not tell old frames from a torn tail.
         inner.seal_recycled(&mut lock(&inner.writer));
         inner.remove_spares();

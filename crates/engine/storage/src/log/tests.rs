@@ -13,6 +13,7 @@ mod maps;
 mod model;
 mod open_files;
 mod options;
+mod panics;
 mod recycle;
 mod release;
 mod repair;

@@ -1,10 +1,16 @@
 //! Finds the node of an address.
 
+use std::time::Duration;
+
 use highwater_routing::topology::Home;
 use highwater_types::{NodeId, PartitionId, TopicPartition};
+use tokio::time::timeout;
 
 use crate::messaging::protocol::Address;
 use crate::service::Service;
+
+/// A node that hangs must not delay the search for the leader that succeeds it.
+const STOPPED_TIMEOUT: Duration = Duration::from_millis(300);
 
 pub(super) enum Location {
     At(NodeId),
@@ -31,6 +37,25 @@ impl Service {
         let Some(assignment) = image.assignment(id) else { return Location::Gone };
         let in_turn = || assignment.replicas.get(attempts as usize % assignment.replicas.len().max(1)).copied();
         self.router.known_leader(id).or_else(in_turn).map_or(Location::Unknown, Location::At)
+    }
+
+    /// Returns the partition that stores the messages of an address.
+    pub(in crate::messaging) fn partition_at(&self, address: Address) -> Option<TopicPartition> {
+        match address {
+            Address::Partition { id } => Some(id),
+            Address::Queue { id } => {
+                let topic = self.router.image().topology().queue_by_id(id)?.topic()?;
+                Some(TopicPartition { topic, partition: PartitionId::new(0) })
+            }
+            Address::Replies { .. } => None,
+        }
+    }
+
+    /// Returns whether an address is known to get no host, because its partition has stopped.
+    pub(super) async fn has_stopped(&self, address: Address) -> bool {
+        let Some(id) = self.partition_at(address) else { return false };
+        let stopped = timeout(STOPPED_TIMEOUT, self.cluster_description.stopped_partitions(id.topic)).await;
+        stopped.is_ok_and(|stopped| stopped.contains(&id))
     }
 
     /// Names an address in an error.

@@ -209,7 +209,7 @@ impl Copier {
             }
             Ok(())
         };
-        self.start(stored, move |copier, result: SourceResult<()>| {
+        self.start_on(key, stored, move |copier, result: SourceResult<()>| {
             copier.storing_bytes -= bytes;
             copier.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing -= 1);
             match result {

@@ -142,7 +142,7 @@ impl Copier {
             let record = if last < end { handle.committed_record(last).await.map_err(ApiError::from)? } else { None };
             Ok(Cursor::at(end, record))
         };
-        self.start(prepared, move |copier, cursor: SourceResult<Cursor>| match cursor {
+        self.start_on(key, prepared, move |copier, cursor: SourceResult<Cursor>| match cursor {
             Ok(cursor) if copier.part(key).is_some() => {
                 // Until the source answers, the last record is all that tells how current the copy is.
                 let past = |date| Uptime::of_past(date, &copier.service.clock);
@@ -163,7 +163,7 @@ impl Copier {
         self.counter += 1;
         (part.step, part.number) = (Step::Busy, self.counter);
         let (key, closed) = ((id, part.number), close(self.service.clone(), part.handle.clone(), part.term));
-        self.start(closed, move |copier, end| match (end, copier.part(key)) {
+        self.start_on(key, closed, move |copier, end| match (end, copier.part(key)) {
             (Ok(end), Some(part)) => {
                 part.step = Step::Closed;
                 copier.note(id, |progress| {

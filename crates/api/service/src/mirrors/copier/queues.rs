@@ -94,7 +94,7 @@ impl Copier {
             }
             Ok(is_complete.then_some(state.revision))
         };
-        self.start(adopted, move |copier, revision: SourceResult<Option<u64>>| {
+        self.start_on(key, adopted, move |copier, revision: SourceResult<Option<u64>>| {
             let now = Uptime::now(&copier.service.clock);
             let Some(part) = copier.part(key) else { return };
             (part.is_adopting, part.revision) = (false, revision.clone().ok().flatten());

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_metadata::{SQS_GROUP, SqsQueue};
-use highwater_types::TopicId;
+use highwater_types::{PartitionId, TopicId, TopicPartition};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -33,7 +33,7 @@ impl Service {
                 if let Some(Ok(queue)) =
                     self.router.open_partition(partition_of(source)).map(|it| LocalQueue::of_node(it, SQS_GROUP))
                 {
-                    self.start_mover(source.topic, &queue);
+                    self.router.scope_of(partition_of(source)).call(|| self.start_mover(source.topic, &queue));
                 }
             }
         }
@@ -69,8 +69,9 @@ impl Service {
         let rule = self.rule_of(topic)?;
         let start = || {
             let (service, mover) = (self.as_node(), Mover::new(self.as_node(), queue.clone(), rule));
+            let scope = self.router.scope_of(TopicPartition { topic, partition: PartitionId::new(0) });
             self.shutdown.spawn_background(async move {
-                if let Err(error) = mover.run(topic).await {
+                if let Some(Err(error)) = scope.run(mover.run(topic)).await {
                     tracing::debug!(%topic, %error, "cannot move dead letters yet");
                 }
                 locked(&service.movers.0).remove(&topic).into_iter().for_each(|(_, ended)| ended.cancel());

@@ -23,13 +23,16 @@ impl Service {
                 image.topics().filter(|topic| topic.settings.stream_name().is_some() && topic.as_copy().is_none())
             {
                 let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
-                let now = self.clock.times().for_expiry(replica.topic.created_at);
-                let is_kept = replica.check_leader().is_ok() && expiry::delete(&self, &replica, now).await.is_ok();
-                if is_kept && (image.shared_bucket().is_some() || topic.settings.tiering().is_some()) {
-                    let _noted_or_repeated =
-                        timeout(NOTE_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
-                }
+                replica.handle.scope().run(self.sweep_stream(&replica, image.shared_bucket().is_some())).await;
             }
+        }
+    }
+
+    async fn sweep_stream(&self, replica: &LocalReplica, has_bucket: bool) {
+        let now = self.clock.times().for_expiry(replica.topic.created_at);
+        let is_kept = replica.check_leader().is_ok() && expiry::delete(self, replica, now).await.is_ok();
+        if is_kept && (has_bucket || replica.topic.settings.tiering().is_some()) {
+            let _noted_or_repeated = timeout(NOTE_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
         }
     }
 }

@@ -30,9 +30,10 @@ pub(super) async fn after_add(service: &Service, replica: &LocalReplica, trim: T
         service.shutdown.spawn_background(async move {
             let mut next = Some(trim);
             while let Some(trim) = next {
-                let is_unfinished = self::trim(&node, &replica, trim)
-                    .await
-                    .is_ok_and(|count| count > 0 && Some(count + LAZY_STEP) > trim.lazy_max);
+                let trimmed = replica.handle.scope().run(self::trim(&node, &replica, trim)).await;
+                let is_unfinished = trimmed
+                    .and_then(Result::ok)
+                    .is_some_and(|count| count > 0 && Some(count + LAZY_STEP) > trim.lazy_max);
                 next = node.appenders.next_trim(replica.topic.id, is_unfinished.then_some(trim));
             }
         });

@@ -1,8 +1,13 @@
 //! The problems that a node finds by itself, and reports by their kind and a text.
 
+use highwater_metadata::Assignment;
+use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
 use super::{Checks, Severity};
+
+pub(super) const STOPPED_ADVICE: &str = "report the error in the node's log, and restart the node; if the partition stops \
+    again, upgrade, or give up its data with `highwater topic delete` (docs/operate/recovery.md, \"A partition has stopped\")";
 
 /// A kind of problem that a node reports about itself.
 #[derive(Debug)]
@@ -71,6 +76,8 @@ impl NodeProblem {
         severity: Severity::Warning,
         advice: "correct the cause; the node retries every few seconds",
     };
+    pub(crate) const REPLICA_STOPPED: Self =
+        Self { kind: "replica-stopped", severity: Severity::Critical, advice: STOPPED_ADVICE };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
 
@@ -86,10 +93,21 @@ impl NodeProblem {
         Self::DISK_SHARE,
         Self::MEMORY_QUEUE_FULL,
         Self::PARTITION_NOT_OPENED,
+        Self::REPLICA_STOPPED,
     ];
 }
 
+/// Returns whether a partition has no majority without its `stopped` replicas, so that waiting for a leader is useless.
+pub(crate) fn has_stopped_for_good(assignment: &Assignment, stopped: usize) -> bool {
+    2 * stopped >= assignment.replicas.len()
+}
+
 impl Checks<'_> {
+    /// Returns the nodes on which the replica of a partition has stopped.
+    pub(super) fn stopped_on(&self, key: LogKey) -> &[NodeId] {
+        self.stopped.get(key.to_bytes().as_slice()).map_or(&[], Vec::as_slice)
+    }
+
     pub(super) fn reported(&mut self, node: NodeId) {
         for problem in self.reports.get(&node).into_iter().flat_map(|report| &report.problems) {
             let known = NodeProblem::ALL.iter().find(|known| known.kind == problem.kind).unwrap_or(&NodeProblem::OTHER);

@@ -8,7 +8,7 @@ use highwater_metadata::MetadataImage;
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
-use super::{Checks, Critical, METADATA_LOG, NodeReport, Problem, is_silent, lags, log_key};
+use super::{Checks, Critical, METADATA_LOG, NodeReport, Problem, has_stopped_for_good, is_silent, lags, log_key};
 
 /// The number of voters from which on a group can go on without one of them.
 const VOTERS_MIN: usize = 3;
@@ -20,6 +20,11 @@ pub fn problems_without(node: NodeId, image: &MetadataImage, reports: &BTreeMap<
         checks.majority_without(node, METADATA_LOG, "the cluster's metadata");
     }
     for (id, topic, assignment) in image.partitions() {
+        // Only restarts bring stopped replicas back, so these must not hold them up.
+        let stopped = checks.stopped_on(log_key(id));
+        if stopped.contains(&node) || has_stopped_for_good(assignment, stopped.len()) {
+            continue;
+        }
         if assignment.replicas.len() >= VOTERS_MIN && assignment.holds(node) {
             let name = format!("partition {} of topic '{}'", id.partition, topic.name);
             checks.majority_without(node, log_key(id), &name);

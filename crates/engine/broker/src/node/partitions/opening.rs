@@ -21,7 +21,7 @@ use crate::partition::{Partition, PartitionSpec, ProducerLimits, log_key};
 use crate::raft::{ReplicaError, seed};
 use crate::restore::Seeding;
 use crate::router::Open;
-use crate::runtime::blocking;
+use crate::runtime::{PanicScope, blocking};
 use crate::shutdown::Shutdown;
 
 /// The time without a leader after which another replica than the first bootstraps a Raft group without members.
@@ -40,7 +40,8 @@ const STARTING_MAX: usize = 4 * CONCURRENT_MAX;
 impl Partitions {
     /// Opens partitions, several of them concurrently. Returns the first error after all were tried, but that of a
     /// full disk only if there is no other.
-    pub(super) async fn open_all(&self, desired: BTreeMap<TopicPartition, DesiredPartition>) -> Option<StartError> {
+    pub(super) async fn open_all(&self, mut desired: BTreeMap<TopicPartition, DesiredPartition>) -> Option<StartError> {
+        desired.retain(|id, _| !self.spec.stopped.lock().contains(id));
         let (total, mut opening) = (desired.len(), self.open_each(desired));
         let (mut first_failure, mut done, mut logged_at) = (None, 0, self.spec.clock.instant());
         while let Some(opened) = opening.next().await {
@@ -97,17 +98,35 @@ impl Partitions {
         if let Some(origin) = desired.topic.origin.clone() {
             let (data, tier, node) = (Arc::clone(&self.spec.data), self.tier().cloned(), self.spec.node);
             let seeding = Seeding { data, tier, origin, key, node, floor_bytes: self.spec.floor_bytes };
-            if !self.bucket_waits.seed(seeding, name.clone(), self.spec.failures.upkeep.clone()) {
+            if !self.bucket_waits.seed(
+                seeding,
+                name.clone(),
+                self.spec.failures.upkeep.clone(),
+                self.withdrawals.clone(),
+            ) {
                 return Ok(());
             }
         }
-        match self.try_open(desired.clone(), created).await {
+        match self.open_or_stop(desired.clone(), created).await {
             Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {
                 tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; opening it again");
-                self.try_open(desired, None).await
+                self.open_or_stop(desired, None).await
             }
             opened => opened,
         }
+    }
+
+    /// Makes one attempt. If the logic of the partition fails at what is stored, it stays closed, and the node goes on.
+    async fn open_or_stop(&self, desired: DesiredPartition, created: Option<Log>) -> Result<(), StartError> {
+        let id = desired.id;
+        let name = desired.name();
+        let scope = PanicScope::default();
+        let opened = scope.run(self.try_open(desired, created)).await;
+        if let Some(reason) = scope.failure() {
+            self.withdrawals.stop(id, &name, reason);
+            return Ok(());
+        }
+        opened.unwrap_or(Ok(()))
     }
 
     async fn try_open(&self, desired: DesiredPartition, created: Option<Log>) -> Result<(), StartError> {
@@ -213,20 +232,14 @@ impl Partitions {
         fallback: Option<FallbackBootstrap>,
         task: &Shutdown,
     ) {
-        let (data, to_reopen) = (Arc::clone(&self.spec.data), self.to_reopen.clone());
-        let reopen = move || {
-            let is_marked = data.is_marked_damaged(log_key(id));
-            to_reopen.send_modify(|ids| ids.extend(is_marked.then_some(id)));
-            is_marked
-        };
         let lifecycle = PartitionLifecycle {
-            reopen: Box::new(reopen),
+            withdrawals: self.withdrawals.clone(),
             partition,
             log,
             opened_at,
             place: self.idle.place(),
             is_postponed: self.is_starting_alone.subscribe(),
-            topic: id.topic,
+            id,
             name: name.clone(),
             images: self.spec.images.clone(),
             failures: self.spec.failures.clone(),

@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::scoped_state::ScopedState;
 use super::{Inner, Replica, ReplicaError};
 use crate::clock::Clock;
 use crate::raft::checkpoint::{self, CheckpointError};
@@ -26,7 +27,7 @@ use crate::raft::state_machine::{GroupState, StateMachine};
 use crate::raft::supervisor::{Leadership, Supervisor};
 use crate::raft::types::raft_node;
 use crate::raft::view::SharedView;
-use crate::runtime::blocking;
+use crate::runtime::{PanicScope, blocking};
 
 /// The parts of a replica.
 pub struct ReplicaSpec {
@@ -48,7 +49,7 @@ pub struct ReplicaSpec {
 
 impl Replica {
     /// Starts a replica from its log and checkpoint. A Raft group without members waits for [`Replica::initialize`]. A
-    /// replica that is the only voter is elected at once.
+    /// replica that is the only voter is elected at once. The [`PanicScope`] of the caller becomes that of the replica.
     ///
     /// # Errors
     /// When the checkpoint does not fit the log (the error names the file), or openraft refuses the stored state.
@@ -61,6 +62,8 @@ impl Replica {
         let checkpoint_failed = |reason| ReplicaError::Checkpoint { group: group.clone(), reason };
         let raft_failed = |reason: String| ReplicaError::Raft { group: group.clone(), reason };
 
+        let scope = PanicScope::current().unwrap_or_default();
+        let state = Box::new(ScopedState { state, scope: scope.clone() });
         let loading = log.clone();
         let loaded = blocking(move || checkpoint::load(&loading)).await.unwrap_or(Err(CheckpointError::Interrupted));
         let at = loaded.map_err(checkpoint_failed)?;
@@ -84,19 +87,19 @@ impl Replica {
         let (failure_marks, failure) = watch::channel(None);
         let damage = DamageHandler::new(group.clone(), log.clone(), failure_marks.clone());
         let (parts, disk_gate) = ((inbox.clone(), view.clone(), log.clone(), saved), network.disk_gate().clone());
-        let raft_group = RaftGroup::new(parts, recovery.clone(), Arc::clone(&timer), damage, disk_gate);
+        let raft_group = RaftGroup::new(parts, recovery.clone(), Arc::clone(&timer), damage, disk_gate, scope.clone());
         let registration = network.groups().register(key, raft_group);
 
         if recovery.is_active() {
             let around =
                 Surroundings { group: group.clone(), view: view.clone(), network: peers.clone(), clock: clock.clone() };
-            tasks.spawn(recovery.clone().finish(log, around, stop.clone()));
+            tasks.spawn(scope.run(recovery.clone().finish(log, around, stop.clone())));
         }
         let (leadership_marks, leadership) = watch::channel(Leadership::default());
         let supervisor = Supervisor::new(group.clone(), leadership_marks, failure_marks);
         let (taken, undecided) = (VecDeque::new(), VecDeque::new());
         let driver = Driver { inbox, taken, undecided, view, network: peers, timer, recovery, supervisor, store };
-        tasks.spawn(Box::new(driver).run(core));
+        tasks.spawn(Box::new(driver).run(core, scope));
         let replica = Self(Arc::new(Inner {
             group,
             key,
