@@ -70,6 +70,21 @@ def test_a_worker_needs_no_more_than_read_and_cannot_delete(node, key):
             delete()
 
 
+def test_rules_name_keys_and_channels_as_their_clients_do(node, key):
+    client = user_with(node, key, f"all topic:{key}:*")
+    commands = [("XADD", f"{key}:a b", "*", "n", 1), ("ZADD", f"{key}:later", 1, "x"), ("PUBLISH", f"{key}:ops", "x")]
+    for command in commands:
+        client.execute_command(*command)
+    assert len(client.keys()) == 1
+    topics = [it["name"] for it in node.rows("topic list") if it["name"].startswith(key)]
+    assert len(topics) == 2
+    node.command(f"acl allow {key} all topic:*")
+    node.command(f"acl deny {key} all topic:{key}:a%20b topic:{key}:later topic:{key}:ops:channel")
+    for command in commands + [("XLEN", f"highwater:{it}:0") for it in topics] + [("PSUBSCRIBE", f"{key}:*")]:
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.execute_command(*command)
+
+
 def test_a_subscriber_whose_user_is_deleted_is_disconnected(node, key):
     subscriber = user_with(node, key, f"read topic:{key}*").pubsub()
     subscriber.subscribe(key)

@@ -32,17 +32,92 @@ def manage(cluster, method, path, fields=None, login=None):
         return response.status, json.loads(response.read() or "null")
 
 
-def connect(cluster, login):
-    return pika.BlockingConnection(pika.URLParameters(f"amqp://{login}@{cluster.address('amqp', 3)}"))
+def connect(cluster, login, node=3):
+    return pika.BlockingConnection(pika.URLParameters(f"amqp://{login}@{cluster.address('amqp', node)}"))
+
+
+def hash_of(password):
+    return base64.b64encode(b"salt" + hashlib.sha256(b"salt" + password.encode()).digest()).decode()
+
+
+def test_an_import_into_an_open_cluster_brings_users_with_all_that_limits_them(start, tmp_path):
+    nodes = start(3)
+    users = [{"name": it, "password_hash": hash_of(it), "tags": ["administrator"]} for it in ("guest", "boss")]
+    users.append({"name": "app", "password_hash": hash_of("app"), "limits": {"max-connections": 1, "max-channels": 1}})
+    scope = {"user": "app", "vhost": "/"}
+    definitions = {
+        "users": users,
+        "permissions": [scope | {"configure": "orders.*", "write": r"^amq\.(default|topic)$|orders", "read": ".*"}],
+        "topic_permissions": [scope | {"exchange": "amq.topic", "write": r"^{username}\.", "read": "^eu"}],
+        "parameters": [{"vhost": "/", "component": "vhost-limits", "name": "limits", "value": {"max-queues": 2}}],
+        "queues": [{"vhost": "/", "name": "mail", "durable": True}],
+    }
+    (tmp_path / "definitions.json").write_text(json.dumps(definitions))
+    said = nodes.command(f"amqp import {tmp_path}/definitions.json")
+    assert "2 users, 2 permissions and 3 limits" in said
+    assert "not imported: user 'guest'" in said
+    assert len(manage(nodes, "POST", "definitions", definitions, "boss:boss")[1]["skipped"]) == 1
+    assert manage(nodes, "GET", "topic-permissions", login="boss:boss")[1] == definitions["topic_permissions"]
+
+    def confirming():
+        channel = connection.channel()
+        channel.confirm_delivery()
+        return channel
+
+    connection = connect(nodes, "app:app")
+    with confirming() as channel:
+        channel.queue_declare("my:orders", durable=True)
+        channel.queue_bind("my:orders", "amq.topic", "eu.#")
+        channel.basic_publish("amq.topic", "app.new", "")
+        channel.basic_publish("", "mail", "", mandatory=True)
+    copied = pika.BasicProperties(headers={"CC": ["x"]})
+    for text, refused in [
+        ("configure access", lambda it: it.queue_declare("other")),
+        ("queue limit", lambda it: it.queue_declare("orders")),
+        ("read access to topic", lambda it: it.queue_bind("my:orders", "amq.topic", "#")),
+        ("write access to topic", lambda it: it.basic_publish("amq.topic", "boss.new", "")),
+        ("write access to topic", lambda it: it.basic_publish("amq.topic", "app.new", "", copied)),
+    ]:
+        with pytest.raises(pika.exceptions.ChannelClosedByBroker, match=text):
+            refused(confirming())
+    with pytest.raises(pika.exceptions.AMQPConnectionError, match="user connection limit"):
+        connect(nodes, "app:app", 1)
+    for path in ("user-limits/app/max-connections", "topic-permissions/%2F/app"):
+        assert manage(nodes, "DELETE", path, login="boss:boss")[0] == 204
+    confirming().basic_publish("amq.topic", "boss.new", "")
+    with pytest.raises(pika.exceptions.ConnectionClosedByBroker, match="number of channels"):
+        connect(nodes, "app:app", 1).channel()
+    connection.close()
+
+
+@pytest.mark.parametrize("is_from_an_earlier_release", [False, True])
+def test_tags_decide_about_the_api_and_policies(cluster, is_from_an_earlier_release):
+    user = unique()
+    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": ""})
+    patterns = {"configure": ".*", "write": "", "read": ""}
+    if is_from_an_earlier_release:
+        for rule in ("describe topic:amq..", "create topic:/*", "delete topic:/*", "alter-configs topic:/*"):
+            cluster.command(f"acl allow {user} {rule}")
+    else:
+        manage(cluster, "PUT", f"permissions/%2F/{user}", patterns)
+    policy = {"pattern": user, "definition": {"max-length": 1}}
+    for tags, seeing, setting in [("", 401, 401), ("management", 200, 401), ("policymaker", 200, 201)]:
+        manage(cluster, "PUT", f"users/{user}", {"tags": tags})
+        assert manage(cluster, "GET", "overview", login=f"{user}:secret")[0] == seeing
+        assert manage(cluster, "PUT", f"policies/%2F/{user}", policy, f"{user}:secret")[0] == setting
+    assert manage(cluster, "PUT", f"queues/%2F/{user}", {"durable": True}, f"{user}:secret")[0] == 201
+    assert manage(cluster, "PUT", f"permissions/%2F/{user}", patterns | {"configure": "^$"})[0] == 204
+    assert manage(cluster, "DELETE", f"queues/%2F/{user}", login=f"{user}:secret")[0] == 401
+    assert manage(cluster, "GET", f"queues/%2F/{user}", login=f"{user}:secret")[1]["messages"] == 0
 
 
 def test_a_user_with_a_hash_logs_in_and_may_do_what_its_patterns_say(cluster):
-    user, hashed = unique(), base64.b64encode(b"salt" + hashlib.sha256(b"saltsecret").digest()).decode()
+    user, hashed = unique(), hash_of("secret")
     assert manage(cluster, "PUT", f"users/{user}", {"password_hash": hashed, "tags": "management"})[0] == 201
     patterns = {"configure": r"^orders\..*", "write": r"^orders\..*", "read": ""}
     assert manage(cluster, "PUT", f"permissions/%2F/{user}", patterns)[0] == 201
     assert manage(cluster, "GET", f"permissions/%2F/{user}")[1] == patterns | {"user": user, "vhost": "/"}
-    assert "orders." in cluster.command("acl list")
+    assert "^orders" in cluster.command("acl list")
     with connect(cluster, f"{user}:secret") as connection:
         connection.channel().queue_declare("orders.new", durable=True)
         for denied in (lambda it: it.queue_declare("other"), lambda it: it.basic_get("orders.new")):
@@ -54,12 +129,10 @@ def test_a_user_with_a_hash_logs_in_and_may_do_what_its_patterns_say(cluster):
     assert user not in cluster.command("acl list")
 
 
-def test_an_expression_that_is_no_list_of_names_and_prefixes_is_refused_by_name(cluster):
-    status, error = manage(
-        cluster, "PUT", "permissions/%2F/admin", {"configure": r".*\.dead$", "write": "", "read": ""}
-    )
+def test_an_expression_that_needs_backtracking_is_refused_by_name(cluster):
+    status, error = manage(cluster, "PUT", "permissions/%2F/admin", {"configure": r"(.)\1", "write": "", "read": ""})
     assert status == 400
-    assert r".*\.dead$" in error["reason"]
+    assert r"(.)\1" in error["reason"]
 
 
 def test_an_ordinary_user_cannot_raise_its_own_rights(cluster):
@@ -77,7 +150,7 @@ def test_an_ordinary_user_cannot_raise_its_own_rights(cluster):
 
 def test_a_routing_key_in_a_policy_needs_the_permission_to_read_what_it_diverts(cluster):
     user, policy = unique(), {"pattern": "^payroll$", "definition": {"dead-letter-routing-key": "mine"}}
-    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": ""})
+    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": "policymaker"})
     for read, status in [("^mine$", 401), (".*", 201)]:
         manage(cluster, "PUT", f"permissions/%2F/{user}", {"configure": ".*", "write": "^mine$", "read": read})
         assert manage(cluster, "PUT", "policies/%2F/divert", policy, f"{user}:secret")[0] == status

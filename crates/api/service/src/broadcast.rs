@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
-use highwater_metadata::{Access, queue_names};
-use highwater_routing::topology::DEFAULT_VHOST;
+use highwater_metadata::Access;
 use highwater_types::{FeatureLevel, Operation, QuotaKind, codes, message, oneof, wire};
 
 pub(crate) use self::subscriptions::Subscriptions;
@@ -76,12 +75,6 @@ message! { Reply { receivers = 1, subscribers = 2 } }
 #[derive(Clone, Debug)]
 pub struct Broadcast(pub(crate) Service);
 
-/// Returns the permission for a channel. No topic has such a name, and a rule for a prefix covers both.
-fn access(operation: Operation, channel: &[u8]) -> Access<'static> {
-    let name = queue_names::of_queue(DEFAULT_VHOST, &String::from_utf8_lossy(channel)) + ":channel";
-    Access::topic(operation, &name).into_owned()
-}
-
 fn check_name(name: &[u8]) -> Result<()> {
     match name.len() <= NAME_BYTES_MAX {
         true => Ok(()),
@@ -99,7 +92,7 @@ impl Broadcast {
         Box::pin(async move {
             let service = &self.0;
             let check = |it: &Publication| {
-                service.check("broadcast", &access(Operation::Write, &it.channel))?;
+                service.check("broadcast", &Access::channel(Operation::Write, &it.channel))?;
                 service.require(FeatureLevel::EIGHTEEN, "a channel").and_then(|()| check_name(&it.channel)).map(|()| 0)
             };
             let mut results: Vec<Result<u64>> = publications.iter().map(check).collect();
@@ -126,11 +119,11 @@ impl Broadcast {
             names
                 .iter()
                 .flatten()
-                .try_for_each(|name| service.check("count_subscribers", &access(Operation::Describe, name)))?;
+                .try_for_each(|name| service.check("count_subscribers", &Access::channel(Operation::Describe, name)))?;
             for reply in service.ask_every_node(&Call::Count { kind, names }).await {
                 reply.subscribers.into_iter().for_each(|(name, count)| *counts.entry(name).or_default() += count);
             }
-            counts.retain(|name, _| service.may(&access(Operation::Describe, name)));
+            counts.retain(|name, _| service.may(&Access::channel(Operation::Describe, name)));
             Ok(counts)
         })
     }

@@ -15,6 +15,7 @@ mod blocking;
 mod channel;
 mod connection;
 mod hosts;
+pub(crate) mod limits;
 pub(crate) mod links;
 pub(crate) mod mailbox;
 mod operate;

@@ -46,7 +46,7 @@ impl Service {
     /// Returns those operations on a resource that the client may do.
     pub(crate) fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {
         let image = self.router.image();
-        let access = |operation| Access { operation, resource, name: name.into(), is_prefix: false };
+        let access = |operation| Access::new(operation, resource, name);
         let may = |operation: &Operation| self.may_in(&image, &access(*operation));
         resource.operations().iter().copied().filter(may).collect()
     }
@@ -183,7 +183,8 @@ impl Service {
     /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
-        let Access { operation, resource, name, is_prefix } = access;
+        let Access { operation, resource, is_prefix, .. } = access;
+        let name = crate::management::printable(access.shown_name());
         let thing = match (resource, is_prefix) {
             (ResourceKind::Cluster, _) => "the cluster".to_owned(),
             (_, true) => format!("all of '{resource}:{name}*'"),

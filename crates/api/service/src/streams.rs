@@ -23,6 +23,7 @@ mod turns;
 use std::sync::Arc;
 
 use highwater_groups::queue::{GroupId, WorkerId};
+use highwater_metadata::queue_names::OF_VALUES;
 use highwater_metadata::{Access, Setting, Topic, queue_names};
 use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::{ErrorCode, Operation, TopicName};
@@ -45,15 +46,13 @@ use crate::{ApiError, Result, Service};
 
 /// The longest name, in bytes.
 pub const NAME_BYTES_MAX: usize = 4_000;
-/// Ends the names of the topics for locks and sorted sets. No name of a stream has a space.
-const OF_VALUES: &str = " values";
 
 /// A name as one client uses it. Each operation checks its permissions, and returns `None` if there is no such stream.
 #[derive(Clone, Debug)]
 pub struct Stream {
     service: Service,
     name: String,
-    /// The name of its topic, which rules refer to.
+    /// The name of its topic.
     topic: TopicName,
     /// Set if the name stands for this partition of another topic.
     partition: Option<u32>,
@@ -135,7 +134,9 @@ impl Stream {
     }
 
     fn access(&self, operation: Operation) -> Access<'_> {
-        Access::topic(operation, self.topic.as_str())
+        let is_rewritten = self.partition.is_none() && self.name != self.topic.as_str();
+        let known = is_rewritten.then(|| queue_names::unescaped(&self.name));
+        Access { known, ..Access::topic(operation, self.topic.as_str()) }
     }
 
     /// Returns the topic for a kind. Fails if another topic has its name, which no client of streams may change or delete.

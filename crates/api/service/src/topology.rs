@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::controller::ControllerError;
-use highwater_metadata::{Access, Reply};
+use highwater_metadata::{Access, Reply, Thing};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
@@ -174,7 +174,7 @@ impl VirtualHost {
     /// Returns the policies, if the client may see the settings of the whole virtual host.
     pub fn policies(&self) -> Vec<Arc<Policy>> {
         let is_visible = self.service.may(&Access::cluster(Operation::Describe))
-            || self.may(Some(self.of_whole(Operation::DescribeConfigs)));
+            || self.may(Some(self.of_whole(Operation::DescribeConfigs, Thing::Policies)));
         self.service.router.image().topology().policies(&self.name).filter(|_| is_visible).cloned().collect()
     }
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
-use highwater_client::{AccessRule, Admin, Operation, ResourceKind};
+use highwater_client::{AccessRule, Admin, Operation, PermissionPattern, ResourceKind};
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use serde::Serialize;
 
@@ -114,7 +114,7 @@ impl RuleArgs {
 struct RuleRow {
     user: String,
     rule: &'static str,
-    operation: &'static str,
+    operation: String,
     resource: String,
     host: String,
 }
@@ -122,8 +122,19 @@ struct RuleRow {
 impl From<AccessRule> for RuleRow {
     fn from(rule: AccessRule) -> Self {
         let resource = rule.resource_text();
-        let (operation, host) = (rule.operation.name(), rule.host);
+        let operation = rule.operation.to_string();
+        let host = rule.host;
         Self { user: rule.user, rule: if rule.is_denied { "deny" } else { "allow" }, operation, resource, host }
+    }
+}
+
+impl From<PermissionPattern> for RuleRow {
+    fn from(PermissionPattern { user, vhost, exchange, operation, pattern, .. }: PermissionPattern) -> Self {
+        let (rule, resource) = match exchange {
+            Some(exchange) => ("topic-permission", format!("vhost:{vhost} exchange:{exchange} '{pattern}'")),
+            None => ("permission", format!("vhost:{vhost} '{pattern}'")),
+        };
+        Self { user, rule, operation, resource, host: ANY.to_owned() }
     }
 }
 
@@ -132,7 +143,7 @@ impl Report for Vec<RuleRow> {
         if self.is_empty() {
             return "there are no rules, so only administrators have access\n".to_owned();
         }
-        let cells = self.iter().map(|row| (&row.user, row.rule, row.operation, &row.resource, &row.host));
+        let cells = self.iter().map(|row| (&row.user, row.rule, &row.operation, &row.resource, &row.host));
         Table::new(["USER", "RULE", "OPERATION", "RESOURCE", "HOST"]).rows(cells).render(page)
     }
 }
@@ -164,9 +175,10 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AclVerb>) -> Resu
             (args.output, rules)
         }
         AclVerb::List { name, output } => {
-            let mut rules = admin.list_rules().await?;
-            rules.retain(|rule| name.as_ref().is_none_or(|name| rule.user == *name));
-            (output, rules)
+            let mut rows = Vec::from_iter(admin.list_rules().await?.into_iter().map(RuleRow::from));
+            rows.extend(admin.list_permissions().await?.into_iter().map(RuleRow::from));
+            rows.retain(|row| name.as_ref().is_none_or(|name| row.user == *name));
+            return output.print(&rows);
         }
     };
     output.print(&rules.into_iter().map(RuleRow::from).collect::<Vec<_>>())

@@ -29,7 +29,10 @@ use crate::unknown_topic;
 use crate::wire::{FromWire, Required};
 
 // `lib.rs` lists the names that programs see.
-pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
+pub use {
+    access::PermissionPattern, cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token,
+    transactions::*, users::User,
+};
 
 pub use self::{access_keys::*, connections::*, mirrors::*, restore::*, routing::*, webhooks::*};
 

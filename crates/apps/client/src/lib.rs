@@ -70,8 +70,8 @@ pub use admin::{
     DeadPages, DeadPass, Death, DeathCause, Gap, GroupDescription, GroupGeneration, GroupListing, GroupMember,
     GroupOffset, GroupState, LocateBy, LocatedMessage, MessageState, MessageStatus, MovedDead, NewTopic, Node,
     NodeState, NodeUsage, Notice, OnExpiry, Partition, PartitionOffset, PausedBy, PeekQueue, PeekedMessage,
-    PlannedMove, Problem, QueueAttempt, QueueBackoff, QueueBreaker, QueueDescription, QueueListing, QueueOrder,
-    QueuePartition, QueuePause, QueueSettings, QueueStart, Quota, RefusedOffset, RemotePart, ReplicaRole,
+    PermissionPattern, PlannedMove, Problem, QueueAttempt, QueueBackoff, QueueBreaker, QueueDescription, QueueListing,
+    QueueOrder, QueuePartition, QueuePause, QueueSettings, QueueStart, Quota, RefusedOffset, RemotePart, ReplicaRole,
     ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token, Topic, TopicChange, TopicDescription,
     TransactionDescription, TransactionPartition, User,
 };

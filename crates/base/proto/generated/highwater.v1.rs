@@ -1544,6 +1544,24 @@ pub struct ListRulesRequest {}
 pub struct ListRulesResponse {
     #[prost(message, repeated, tag = "1")]
     pub rules: ::prost::alloc::vec::Vec<AccessRule>,
+    #[prost(message, repeated, tag = "2")]
+    pub permissions: ::prost::alloc::vec::Vec<PermissionPattern>,
+}
+/// One regular expression of a permission that was set through RabbitMQ's management API, or imported.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PermissionPattern {
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub vhost: ::prost::alloc::string::String,
+    /// Set for a topic permission, which restricts the routing keys of this exchange.
+    #[prost(string, optional, tag = "3")]
+    pub exchange: ::core::option::Option<::prost::alloc::string::String>,
+    /// "configure", "write" or "read".
+    #[prost(string, tag = "4")]
+    pub operation: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub pattern: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateUserRequest {
@@ -10934,6 +10952,13 @@ pub struct ImportDefinitionsResponse {
     /// The number of policies that were created or replaced.
     #[prost(uint64, tag = "7")]
     pub policies: u64,
+    /// The numbers of new users, and of the permissions, topic permissions and limits that were set.
+    #[prost(uint64, tag = "8")]
+    pub users: u64,
+    #[prost(uint64, tag = "9")]
+    pub permissions: u64,
+    #[prost(uint64, tag = "10")]
+    pub limits: u64,
 }
 /// A part of a file of definitions that was not imported.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -23,6 +23,8 @@
 //! | 18 | streams with ids, erased records, assigned messages, notes of partitions, channels |
 //! | 19 | mirrors |
 //! | 20 | the grammar of conditions, and replays that compare each timestamp |
+//! | 21 | the rule for deleting messages |
+//! | 22 | permissions as regular expressions, limits of users and virtual hosts |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -81,7 +83,9 @@ impl FeatureLevel {
     pub const CONDITIONS: Self = Self::new(20);
     /// Committed offsets hold back freeing, compaction counts unfinished messages, and a queue's time to live is its own.
     pub const DELETION_RULE: Self = Self::new(21);
+    /// Permissions as regular expressions, limits of users and virtual hosts, and rules about the names that users know.
+    pub const PERMISSIONS: Self = Self::new(22);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::DELETION_RULE;
+    pub const NEWEST: Self = Self::PERMISSIONS;
 }

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use highwater_amqp_wire::{Code, Exception, Frame, FrameKind, Method};
+use highwater_routing::limit::Limit;
 use highwater_runtime::clock::Clock;
 use highwater_service::messaging::Connection;
 use highwater_service::{Budget, Guest};
@@ -162,6 +163,7 @@ impl Dispatcher {
             self.tasks.join_next().await;
         }
         let opened = self.connection.open_channel(number)?;
+        self.connection.check_limit(Limit::Channels).await?;
         let (commands, inbox) = mpsc::channel(BACKLOG_BYTES_MAX);
         self.tasks.spawn(channel::serve(Arc::clone(&self.link), self.connection.clone(), opened, number, inbox));
         self.channels.insert(number, OpenChannel { commands, expected: Expected::Method });

@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_amqp_wire::{Code, Exception, FRAME_BYTES_MIN, Frame, FrameKind, Method, PROTOCOL_HEADER};
 use highwater_net::Stream;
 use highwater_routing::extensions::RABBITMQ_VERSION;
+use highwater_routing::limit::Limit;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::table::encoding::Field;
 use highwater_routing::table::{Table, Value};
@@ -130,6 +131,8 @@ impl Handshake<'_> {
         let host = host.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
         let Self { address, local_address, is_encrypted, .. } = self;
         let connection = host.connect(Peer { address, local_address, claimed_user, name, product, is_encrypted });
+        let admitted = connection.check_limit(Limit::Connections).await;
+        admitted.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
         self.outbox.send(0, &Method::ConnectionOpenOk);
         Ok(Opened { terms, session, connection })
     }

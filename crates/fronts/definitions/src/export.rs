@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_proto::v1;
 use highwater_routing::extensions::RABBITMQ_VERSION;
+use highwater_routing::limit::Limits;
 use highwater_routing::topology::{RESERVED_PREFIX, VhostSettings};
 use highwater_service::management::Definitions;
 use highwater_service::{Client, Result};
@@ -14,6 +15,8 @@ pub(super) const TOPIC_BINDINGS: &str = "topic_bindings";
 
 /// The component of those parameters that are operator policies.
 pub(super) const OPERATOR_POLICY: &str = "operator_policy";
+/// The component of those that are the limits of a virtual host.
+pub(super) const VHOST_LIMITS: &str = "vhost-limits";
 
 /// Returns the definitions that the client may see, without the built-in exchanges and the exclusive queues.
 pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> Result<v1::ExportDefinitionsResponse> {
@@ -31,12 +34,15 @@ pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> R
         }
         items
     };
+    let limits = vhosts.iter().filter(|(_, settings)| !settings.limits.is_empty()).map(|(vhost, settings)| {
+        json!({"vhost": vhost, "component": VHOST_LIMITS, "name": "limits", "value": limits_json(&settings.limits)})
+    });
     let file = json!({
         "product_name": "Highwater", "product_version": env!("CARGO_PKG_VERSION"),
         "rabbit_version": RABBITMQ_VERSION, "rabbitmq_version": RABBITMQ_VERSION,
         "users": [], "permissions": [],
         "policies": section(policies.iter().filter(|it| !it.operator).map(policy_json).collect()),
-        "parameters": section(policies.iter().filter(|it| it.operator).map(as_parameter).collect()),
+        "parameters": section(policies.iter().filter(|it| it.operator).map(as_parameter).chain(limits).collect()),
         "vhosts": vhosts.iter().map(exported_vhost).collect::<Value>(),
         "exchanges": section(exchanges.iter().map(exchange_json).collect()),
         "queues": section(queues.iter().map(queue_json).collect()),
@@ -51,12 +57,17 @@ fn exported_vhost((name, settings): &(String, VhostSettings)) -> Value {
 }
 
 /// Returns the definition of a virtual host. RabbitMQ has its settings in two places.
-pub fn vhost_json(name: &str, VhostSettings { description, tags, default_kind }: &VhostSettings) -> Value {
+pub fn vhost_json(name: &str, VhostSettings { description, tags, default_kind, .. }: &VhostSettings) -> Value {
     let kind = default_kind.name();
     json!({
         "name": name, "description": description, "tags": tags, "default_queue_type": kind, "tracing": false,
         "metadata": {"description": description, "tags": tags, "default_queue_type": kind},
     })
+}
+
+/// Returns the limits of a user or of a virtual host.
+pub fn limits_json(limits: &Limits) -> Value {
+    limits.iter().map(|(limit, value)| (limit.name(), *value)).collect()
 }
 
 /// Returns the definition of a policy.

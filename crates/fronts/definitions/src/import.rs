@@ -1,7 +1,10 @@
 //! Imports a file of definitions.
 
+mod accounts;
+
 use highwater_proto::v1;
 use highwater_routing::extensions::QUEUE_TYPE;
+use highwater_routing::limit::Limited;
 use highwater_routing::topology::{QueueKind, RESERVED_PREFIX, is_policy_key, named};
 use highwater_service::management::Rehearsal;
 use highwater_service::{ApiError, Client, Result};
@@ -27,6 +30,8 @@ struct Reader<'a> {
     vhost: Option<String>,
     skipped: SkippedDefinitions,
     faults: Vec<ApiError>,
+    /// They wait for the queues, of which a virtual host may have more than its limit allows.
+    vhost_limits: Vec<(Limited, Value)>,
 }
 
 /// Checks a file as a whole, and creates what is missing.
@@ -45,7 +50,13 @@ fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Res
         return Err(ApiError::invalid(format!("definitions may have {FILE_BYTES_MAX} bytes; split the file")));
     }
     let mut file = Fields::parse_file(&request.json)?;
-    let mut reader = Reader { rehearsal, vhost: request.vhost, skipped: Default::default(), faults: Vec::new() };
+    let mut reader = Reader {
+        rehearsal,
+        vhost: request.vhost,
+        skipped: Default::default(),
+        faults: Vec::new(),
+        vhost_limits: Vec::new(),
+    };
     reader.section(&mut file, "vhosts", Reader::vhost);
     if reader.rehearsal.has_policies() {
         let operators = take_operator_policies(&mut file);
@@ -61,6 +72,9 @@ fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Res
     reader.section(&mut file, "queues", Reader::queue);
     reader.section(&mut file, "bindings", Reader::binding);
     reader.section(&mut file, TOPIC_BINDINGS, Reader::binding);
+    if reader.rehearsal.has_accounts() {
+        reader.accounts(&mut file);
+    }
     reader.check_faults()?;
     reader.skipped.add_vhost(reader.vhost.as_deref().unwrap_or_default(), &file, false);
     reader.skipped.add_rest(&file);
@@ -127,7 +141,11 @@ impl Reader<'_> {
     fn vhost(&mut self, item: &Fields) -> Result<()> {
         let name = item.required("name")?;
         let has_settings = self.vhost.is_none() && self.rehearsal.has_policies();
-        self.skipped.add_vhost(name, item, has_settings);
+        let mut rest = item.clone();
+        if has_settings && self.rehearsal.has_accounts() {
+            self.vhost_limits.extend(rest.0.remove("limits").map(|values| (Limited::Vhost(name.to_owned()), values)));
+        }
+        self.skipped.add_vhost(name, &rest, has_settings);
         if self.vhost.is_none() {
             self.rehearsal.vhost(name)?;
         }

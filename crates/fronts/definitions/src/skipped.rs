@@ -6,7 +6,12 @@ use highwater_proto::v1;
 use highwater_service::management::printable;
 use serde_json::Value;
 
+use super::export::VHOST_LIMITS;
 use super::fields::{DEFAULT_DESCRIPTION, Fields, is_blank};
+
+const OF_WHOLE_IMPORT: &str = "import the file without naming a virtual host, which needs feature level 22, or use \
+                               'highwater user create' and 'highwater acl allow'";
+const SET_LIMIT: &str = "set it with PUT /api/vhost-limits or /api/user-limits, which need feature level 22";
 
 /// A kind of definition that only RabbitMQ has.
 #[derive(Clone, Copy, Debug)]
@@ -20,20 +25,15 @@ impl Unsupported {
     /// Returns the kind that a section of the definitions has, if that is one of these.
     pub fn of_section(section: &str) -> Option<Self> {
         let (noun, advice) = match section {
-            "users" => ("user", "add users with 'highwater user create', or with PUT /api/users/NAME and their hashes"),
-            "permissions" => {
-                ("permissions of user", "add them with 'highwater acl allow', or with PUT /api/permissions/VHOST/USER")
-            }
-            "topic_permissions" => (
-                "topic permissions of user",
-                "rules do not look at routing keys; use separate exchanges, and 'highwater acl allow'",
-            ),
+            "users" => ("user", OF_WHOLE_IMPORT),
+            "permissions" => ("permissions of user", OF_WHOLE_IMPORT),
+            "topic_permissions" => ("topic permissions of user", OF_WHOLE_IMPORT),
             "policies" | "operator_policies" => ("policy", "policies need feature level 17; upgrade all nodes"),
             "parameters" => (
                 "parameter",
-                "there are no shovels, federation links or limits of virtual hosts; run a shovel in RabbitMQ, and limit users with 'highwater quota set'",
+                "there are no shovels or federation links; run a shovel in RabbitMQ, and set limits with PUT /api/vhost-limits",
             ),
-            "vhost_limits" | "user_limits" => ("limit", "limit users with 'highwater quota set'"),
+            "vhost_limits" | "user_limits" => ("limit", SET_LIMIT),
             "global_parameters" => {
                 ("global parameter", "there are no global parameters; 'highwater config' shows the settings")
             }
@@ -76,12 +76,19 @@ const READ: [&str; 16] = [
     "routing_key",
     "metadata",
 ];
+/// The same for users, permissions and limits, by section.
+const OF_ACCOUNTS: [(&str, &[&str]); 4] = [
+    ("users", &["password", "password_hash", "hashing_algorithm"]),
+    ("permissions", &["user", "configure", "write", "read"]),
+    ("topic_permissions", &["user", "exchange", "write", "read"]),
+    (VHOST_LIMITS, &["component", "value"]),
+];
 /// The properties of a virtual host that are carried over, from feature level 17 on.
 const SETTINGS: [&str; 3] = ["description", "tags", "default_queue_type"];
 const SET_ALONE: &str = "set it with PUT /api/vhosts/NAME, which needs feature level 17";
 /// Its other properties in RabbitMQ, with what to do instead.
 const OF_VHOST: [(&str, &str); 3] = [
-    ("limits", "virtual hosts have no limits of their own; limit their users with 'highwater quota set'"),
+    ("limits", SET_LIMIT),
     ("tracing", "there is no firehose; copy messages to a topic with 'highwater exchange bind --topic'"),
     ("protected_from_deletion", "whoever may alter the cluster can delete it; see 'highwater acl list'"),
 ];
@@ -112,7 +119,10 @@ impl SkippedDefinitions {
     /// Adds the unknown fields of one definition. A misspelled `durable` would otherwise cost messages.
     pub(super) fn add_fields(&mut self, place: &str, Fields(fields): &Fields) {
         let is_known = |name: &str| {
-            READ.contains(&name) || SETTINGS.contains(&name) || OF_VHOST.iter().any(|(known, _)| *known == name)
+            READ.contains(&name)
+                || SETTINGS.contains(&name)
+                || OF_VHOST.iter().any(|(known, _)| *known == name)
+                || OF_ACCOUNTS.iter().any(|(section, known)| place.starts_with(section) && known.contains(&name))
         };
         for (name, _) in fields.iter().filter(|(name, value)| !is_known(name) && !is_blank(value)) {
             self.add(&format!("field '{name}' of {place}"), "this is not a known field; check its spelling");

@@ -1,9 +1,10 @@
-//! Reads users and permissions in RabbitMQ's JSON.
+//! Reads users, permissions and limits in RabbitMQ's JSON.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use highwater_routing::limit::{Limit, Limited};
 use highwater_service::login::{Mechanism, Password};
-use highwater_service::management::{Permissions, UserChange};
+use highwater_service::management::{LimitChange, Permission, Scope, UserChange};
 use highwater_service::{ApiError, Result};
 
 use super::Fields;
@@ -38,9 +39,30 @@ impl Fields {
         Ok(Password::Hashed(mechanism, bytes.into()))
     }
 
-    /// Returns the permissions that the fields describe.
-    pub fn permissions(&self, user: &str, vhost: &str) -> Result<Permissions> {
-        let patterns = [self.required("configure")?, self.required("write")?, self.required("read")?];
-        Ok(Permissions { user: user.to_owned(), vhost: vhost.to_owned(), patterns: patterns.map(str::to_owned) })
+    /// Returns the permission that the fields describe.
+    pub fn permission(&self, scope: Scope) -> Result<Permission> {
+        let configure = if scope.exchange.is_some() { "" } else { self.required("configure")? };
+        let [configure, write, read] = [configure, self.required("write")?, self.required("read")?].map(str::to_owned);
+        Ok(Permission { scope, configure, write, read })
     }
+
+    /// Returns the exchange of a topic permission.
+    pub fn permitted_exchange(&self) -> Result<String> {
+        self.required("exchange").map(str::to_owned)
+    }
+
+    /// Returns the limit with this name and the value of a field. A negative one stands for no limit.
+    pub fn limit(&self, of: Limited, name: &str, field: &str) -> Result<LimitChange> {
+        let value: i64 = self.integer(field)?.ok_or_else(|| ApiError::invalid(format!("'{field}' is missing")))?;
+        Ok(LimitChange { value: u64::try_from(value).ok(), ..no_limit(of, name)? })
+    }
+}
+
+/// Returns the change that removes the limit with this name.
+pub fn no_limit(of: Limited, name: &str) -> Result<LimitChange> {
+    let Some(limit) = of.limits().into_iter().find(|limit| limit.name() == name) else {
+        let known = of.limits().map(Limit::name).join(" and ");
+        return Err(ApiError::invalid(format!("{of} cannot have the limit {name:?}; its limits are {known}")));
+    };
+    Ok(LimitChange { of, limit, value: None })
 }

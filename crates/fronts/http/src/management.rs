@@ -7,6 +7,7 @@ mod cluster;
 mod connections;
 mod exchanges;
 mod health;
+mod limits;
 mod listing;
 mod messages;
 mod policies;
@@ -21,6 +22,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use highwater_definitions::Unsupported;
+use highwater_routing::limit::Limited;
 use highwater_service::ApiError;
 use highwater_service::front::Stage;
 use highwater_service::management::unknown;
@@ -87,13 +89,11 @@ fn of_cluster<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Optio
         // Tools list these on their way, and there are none.
         (
             "GET",
-            ["parameters" | "vhost-limits" | "user-limits", ..]
-            | ["global-parameters" | "topic-permissions" | "deprecated-features"]
-            | ["deprecated-features", "used"]
-            | ["users" | "vhosts", _, "topic-permissions"],
-        ) if path.len() <= 2 + usize::from(!path.first()?.ends_with("limits")) => {
-            Box::pin(async { request.many(Vec::new()) })
-        }
+            ["parameters" | "global-parameters" | "deprecated-features"]
+            | ["parameters", _]
+            | ["parameters", _, _]
+            | ["deprecated-features", "used"],
+        ) => Box::pin(async { request.many(Vec::new()) }),
         _ => return None,
     })
 }
@@ -130,6 +130,31 @@ fn of_access<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option
         ("GET", ["permissions", vhost, user]) => Box::pin(users::permissions(request, Some(vhost), Some(user))),
         ("PUT", ["permissions", vhost, user]) => Box::pin(users::permit(request, vhost, user)),
         ("DELETE", ["permissions", vhost, user]) => Box::pin(users::revoke(request, vhost, user)),
+
+        ("GET", ["topic-permissions"]) => Box::pin(users::topic_permissions(request, None, None)),
+        ("GET", ["users", user, "topic-permissions"]) => Box::pin(users::topic_permissions(request, None, Some(user))),
+        ("GET", ["vhosts", vhost, "topic-permissions"]) => {
+            Box::pin(users::topic_permissions(request, Some(vhost), None))
+        }
+        ("GET", ["topic-permissions", vhost, user]) => {
+            Box::pin(users::topic_permissions(request, Some(vhost), Some(user)))
+        }
+        ("PUT", ["topic-permissions", vhost, user]) => Box::pin(users::restrict(request, vhost, user)),
+        ("DELETE", ["topic-permissions", vhost, user] | ["topic-permissions", vhost, user, _]) => {
+            Box::pin(users::lift(request, vhost, user, path.get(3).copied()))
+        }
+
+        ("GET", ["user-limits"] | ["user-limits", _]) => Box::pin(limits::of_users(request, path.get(1).copied())),
+        ("GET", ["vhost-limits"] | ["vhost-limits", _]) => Box::pin(limits::of_vhosts(request, path.get(1).copied())),
+        ("PUT" | "DELETE", [section @ ("user-limits" | "vhost-limits"), holder, name]) => {
+            let holder = (*holder).to_owned();
+            let of = if *section == "user-limits" { Limited::User(holder) } else { Limited::Vhost(holder) };
+            if method == "PUT" {
+                Box::pin(limits::put(request, of, name))
+            } else {
+                Box::pin(limits::delete(request, of, name))
+            }
+        }
         _ => return None,
     })
 }
@@ -187,10 +212,11 @@ fn of_declarations<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> 
 }
 
 fn no_such_path(section: &str) -> ApiError {
-    let is_served = matches!(section, "users" | "permissions" | "policies" | "operator-policies");
-    match Unsupported::of_section(&section.replace('-', "_")).filter(|_| !is_served) {
-        Some(part) => ApiError::new(ErrorCode::Unsupported, format!("/api/{section} is not served: {}", part.advice)),
-        None => unknown("this route of RabbitMQ's management API is not served; docs/protocols/rabbitmq.md lists all"),
+    match Unsupported::of_section(&section.replace('-', "_")) {
+        Some(part) if section.ends_with("parameters") => {
+            ApiError::new(ErrorCode::Unsupported, format!("/api/{section} is not served: {}", part.advice))
+        }
+        _ => unknown("this route of RabbitMQ's management API is not served; docs/protocols/rabbitmq.md lists all"),
     }
 }
 

@@ -22,7 +22,7 @@ fn main() {
                 image.replay(&MetadataRecord::RuleAdded(rule));
             }
             let (sha256, sha512) = (Verifier::default(), Verifier::default());
-            let user = User { name, password_id: 1, sha256, sha512, is_admin: false, roles: Vec::new() };
+            let user = User { name, password_id: 1, sha256, sha512, is_admin: false, ..User::default() };
             image.replay(&MetadataRecord::UserSet(user));
         }
         let from = Some(IpAddr::from([10, 0, 0, 1]));

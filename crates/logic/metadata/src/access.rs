@@ -1,19 +1,42 @@
 //! Permissions: what the rules of a cluster allow.
 //!
-//! Invariants: without a rule, nothing is allowed. A rule that denies counts more than all that allow.
+//! Invariants: without a rule or a permission, nothing is allowed. A rule that denies counts more than all that allows.
+
+mod accounts;
+mod names;
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::net::IpAddr;
 
 use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
 
+pub use self::accounts::entry_rule;
+pub(crate) use self::names::prefix_in_default_vhost;
+use self::names::{OtherNames, concerns, covers};
 use crate::image::MetadataImage;
-use crate::queue_names::is_of_default_vhost;
+use crate::queue_names::{self, OF_CHANNEL, OF_EXCHANGE};
 
 /// The most rules of a cluster.
 pub const RULES_MAX: usize = 10_000;
+
+/// What a name among topics stands for. Rules look only at names, while RabbitMQ's permissions and tags also look at this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Thing {
+    /// The resource itself.
+    Plain,
+    Queue,
+    /// A queue that gets a message through the default exchange.
+    QueueByDefaultExchange,
+    Exchange,
+    Channel,
+    /// A virtual host that is opened.
+    Vhost,
+    /// The policies of a virtual host.
+    Policies,
+}
 
 /// Something that a client wants to do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,31 +47,80 @@ pub struct Access<'a> {
     pub name: Cow<'a, str>,
     /// `true` if the client wants to do it to every resource whose name begins with `name`.
     pub is_prefix: bool,
+    /// The name that the client knows, if that is no valid name of a topic and `name` is made from it.
+    pub known: Option<Cow<'a, str>>,
+    pub thing: Thing,
 }
 
 impl<'a> Access<'a> {
+    pub fn new(operation: Operation, resource: ResourceKind, name: impl Into<Cow<'a, str>>) -> Self {
+        Self { operation, resource, name: name.into(), is_prefix: false, known: None, thing: Thing::Plain }
+    }
+
     pub fn topic(operation: Operation, name: &'a str) -> Self {
-        Self { operation, resource: ResourceKind::Topic, name: name.into(), is_prefix: false }
+        Self::new(operation, ResourceKind::Topic, name)
     }
 
     /// Returns the access to a consumer group or a queue group.
     pub fn group(operation: Operation, name: &'a str) -> Self {
-        Self { operation, resource: ResourceKind::Group, name: name.into(), is_prefix: false }
+        Self::new(operation, ResourceKind::Group, name)
     }
 
     /// Returns the access to the transactional id of a producer.
     pub fn transactional_id(operation: Operation, name: &'a str) -> Self {
-        Self { operation, resource: ResourceKind::TransactionalId, name: name.into(), is_prefix: false }
+        Self::new(operation, ResourceKind::TransactionalId, name)
     }
 
     /// Returns the access to the cluster as a whole.
     pub fn cluster(operation: Operation) -> Self {
-        Self { operation, resource: ResourceKind::Cluster, name: CLUSTER_NAME.into(), is_prefix: false }
+        Self::new(operation, ResourceKind::Cluster, CLUSTER_NAME)
+    }
+
+    /// Returns the access to a queue, an exchange or a channel; with an empty name, that to the virtual host.
+    pub fn within(operation: Operation, thing: Thing, vhost: &str, name: &str) -> Self {
+        let suffix = match thing {
+            Thing::Exchange => OF_EXCHANGE,
+            Thing::Channel => OF_CHANNEL,
+            _ => "",
+        };
+        let topic = queue_names::of_queue(vhost, name);
+        let known =
+            queue_names::is_rewritten(&topic).then(|| [&*queue_names::known(vhost, name), suffix].concat().into());
+        Self { known, thing, ..Self::new(operation, ResourceKind::Topic, topic + suffix) }
+    }
+
+    /// Returns the access to all queues and exchanges of a virtual host.
+    pub fn whole_vhost(operation: Operation, thing: Thing, vhost: &str) -> Self {
+        let name = queue_names::whole_vhost(vhost).into();
+        Self { name, is_prefix: true, ..Self::within(operation, thing, vhost, "") }
+    }
+
+    /// Returns the access to a channel. No topic has such a name, and a rule for a prefix covers both.
+    pub fn channel(operation: Operation, name: &[u8]) -> Self {
+        let text = String::from_utf8_lossy(name);
+        let mut access = Self::within(operation, Thing::Channel, DEFAULT_VHOST, &text);
+        if let Cow::Owned(_) = text {
+            access.known = Some((queue_names::as_text(name) + OF_CHANNEL).into());
+        }
+        access
+    }
+
+    /// Returns the access to all channels with a prefix.
+    pub fn channels(operation: Operation, prefix: &[u8]) -> Self {
+        let name = queue_names::of_prefix(&String::from_utf8_lossy(prefix));
+        let known = Some(queue_names::as_text(prefix).into());
+        Self { is_prefix: true, known, thing: Thing::Channel, ..Self::new(operation, ResourceKind::Topic, name) }
+    }
+
+    /// Returns the name of the resource as the client knows it.
+    pub fn shown_name(&self) -> &str {
+        self.known.as_deref().unwrap_or(&self.name)
     }
 
     /// Returns the same access, independent of the request that it was read from.
     pub fn into_owned(self) -> Access<'static> {
-        Access { name: Cow::Owned(self.name.into_owned()), ..self }
+        let known = self.known.map(|known| Cow::Owned(known.into_owned()));
+        Access { name: Cow::Owned(self.name.into_owned()), known, ..self }
     }
 }
 
@@ -70,8 +142,9 @@ impl MetadataImage {
 
     /// Returns whether a rule denies something that needs no rule to be allowed.
     pub fn denies(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
-        let mut denials = self.rules_for(user, from).filter(|rule| rule.is_denied && rule.resource == access.resource);
-        denials.any(|rule| denies(rule.operation, access.operation) && concerns(rule, access))
+        let names = LazyCell::new(|| OtherNames::of(self, access));
+        let mut denials = self.rules_for(user, from).filter(|rule| is_denial(rule, access));
+        denials.any(|rule| concerns(rule, access) || names.are_concerned(rule, access))
     }
 
     /// Returns whether a user is an administrator, or has a rule that allows something about some topic.
@@ -80,22 +153,27 @@ impl MetadataImage {
             |rule: &AccessRule| rule.operation == Operation::Describe && !rule.is_prefix && rule.name.ends_with('.');
         let is_of_use = |rule: &AccessRule| !rule.is_denied && rule.resource == ResourceKind::Topic;
         self.user(user).is_some_and(|user| user.is_admin)
+            || self.permissions().allow_somewhere(user, Operation::Describe)
             || self.rules_for(user, from).any(|rule| is_of_use(rule) && !only_opens_vhost(rule))
     }
 
     fn has_permission(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
+        // Most checks end without looking these up.
+        let names = LazyCell::new(|| OtherNames::of(self, access));
         let mut is_allowed = false;
         for rule in self.rules_for(user, from).filter(|rule| rule.resource == access.resource) {
-            match rule.is_denied {
-                true if denies(rule.operation, access.operation) && concerns(rule, access) => return false,
-                true => {}
-                false => {
-                    is_allowed |=
-                        allows(rule.operation, access.operation) && covers(rule, &access.name, access.is_prefix);
-                }
+            if is_denial(rule, access) && (concerns(rule, access) || names.are_concerned(rule, access)) {
+                return false;
+            }
+            if !is_allowed && !rule.is_denied && allows(rule.operation, access.operation) {
+                let is_covered = covers(rule, &access.name, access.is_prefix) || names.are_covered(rule, access);
+                is_allowed = is_covered && !(access.thing == Thing::Policies && self.stands_for_configure(rule));
             }
         }
-        is_allowed
+        if is_allowed || access.resource != ResourceKind::Topic {
+            return is_allowed;
+        }
+        self.permission_allows(user, access, &names) || self.tag_allows(user, access)
     }
 
     /// Returns whether there may be a topic to which the user may write.
@@ -106,7 +184,7 @@ impl MetadataImage {
             denials.any(|rule| covers(rule, &allowed.name, allowed.is_prefix))
         };
         let mut allowed = of_topics().filter(|rule| !rule.is_denied && allows(rule.operation, Operation::Write));
-        allowed.any(|rule| !is_denied(rule))
+        allowed.any(|rule| !is_denied(rule)) || self.permissions().allow_somewhere(user, Operation::Write)
     }
 
     /// Returns the rules about a user at this address: by name, by role, and those about everybody.
@@ -120,10 +198,11 @@ impl MetadataImage {
         names.flat_map(|name| self.rules_of(name)).filter(is_at)
     }
 
-    fn rules_of(&self, user: String) -> impl Iterator<Item = &AccessRule> {
+    /// Returns the rules that name a user, a role or `*`.
+    pub fn rules_of(&self, user: String) -> impl Iterator<Item = &AccessRule> {
         // The first rule that a user can have.
         let first = AccessRule {
-            user: user.clone(),
+            user,
             resource: ResourceKind::Topic,
             name: String::new(),
             is_prefix: false,
@@ -131,8 +210,12 @@ impl MetadataImage {
             host: String::new(),
             is_denied: false,
         };
-        self.rules().range(first..).take_while(move |rule| rule.user == user)
+        self.rules().range::<AccessRule, _>(&first..).take_while(move |rule| rule.user == first.user)
     }
+}
+
+fn is_denial(rule: &AccessRule, access: &Access<'_>) -> bool {
+    rule.is_denied && rule.resource == access.resource && denies(rule.operation, access.operation)
 }
 
 fn denies(rule: Operation, operation: Operation) -> bool {
@@ -148,31 +231,6 @@ fn allows(rule: Operation, operation: Operation) -> bool {
         Operation::DescribeConfigs => rule == Operation::AlterConfigs || denies(rule, operation),
         _ => denies(rule, operation),
     }
-}
-
-/// Returns whether a rule is about everything that a name, or names with this prefix, stand for.
-fn covers(rule: &AccessRule, name: &str, is_prefix: bool) -> bool {
-    match rule.is_prefix {
-        true => {
-            let is_within = |prefix| name.starts_with(prefix) && is_of_default_vhost(name, is_prefix);
-            name.starts_with(&rule.name) || prefix_in_default_vhost(rule).is_some_and(is_within)
-        }
-        false => rule.name == ANY || (!is_prefix && rule.name == name),
-    }
-}
-
-/// Returns whether a rule is about anything that the client wants.
-fn concerns(rule: &AccessRule, access: &Access<'_>) -> bool {
-    let own = prefix_in_default_vhost(rule).unwrap_or(&rule.name);
-    let wanted = if access.name == DEFAULT_VHOST { "" } else { &access.name };
-    covers(rule, &access.name, access.is_prefix)
-        || access.is_prefix && (own.starts_with(wanted) || own != rule.name && wanted.starts_with(own))
-}
-
-/// Returns the rest of a prefix that begins with `/`, which no topic does. Such a rule is only about the names of the virtual
-/// host `/`, while a short prefix such as `a` would also cover the `amq.` of all others. Needs feature level 17.
-pub(crate) fn prefix_in_default_vhost(rule: &AccessRule) -> Option<&str> {
-    rule.name.strip_prefix(DEFAULT_VHOST).filter(|_| rule.is_prefix && rule.resource == ResourceKind::Topic)
 }
 
 #[cfg(test)]
@@ -256,7 +314,8 @@ mod tests {
             let roles = roles.iter().map(|role| (*role).to_owned()).collect();
             let verifier = Verifier::default;
             let (name, password_id, is_admin) = ("billing".to_owned(), 1, false);
-            let user = User { name, password_id, sha256: verifier(), sha512: verifier(), is_admin, roles };
+            let user =
+                User { name, password_id, sha256: verifier(), sha512: verifier(), is_admin, roles, ..User::default() };
             image.replay(&MetadataRecord::UserSet(user));
             image
         };

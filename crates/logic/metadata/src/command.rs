@@ -157,6 +157,8 @@ pub enum Command {
         name: String,
         is_admin: bool,
     },
+    /// Changes a permission or a limit. Needs feature level 22.
+    Account(crate::AccountCommand),
     /// Adds rules about permissions. Those that exist already stay.
     AddRules {
         rules: Vec<AccessRule>,
@@ -263,6 +265,7 @@ oneof! {
         AlterTopicOn(topic) = 34,
         ResizePartition { partition, target = 3 } = 35,
         SetAdmin { name = 1, is_admin = 2 } = 36,
+        Account(command) = 37,
         ConfigureGroup { group = 1, change = 2 } = 40,
         Sqs(command) = 50,
         CreateAccessKey(key) = 55,

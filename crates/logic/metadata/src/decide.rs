@@ -6,6 +6,7 @@
 
 mod access;
 mod access_keys;
+mod accounts;
 mod groups;
 mod levels;
 mod manual;
@@ -92,6 +93,7 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::RemoveUser { name } => users::remove(image, name),
         Command::SetRoles { name, roles } => users::set_roles(image, name, roles),
         Command::SetAdmin { name, is_admin } => users::set_admin(image, name, *is_admin),
+        Command::Account(command) => accounts::decide(image, command, context),
         Command::AddRules { rules } => access::add(image, rules, context),
         Command::RemoveRules { rules } => access::remove(image, rules),
         Command::SetWebhook(webhook) => webhooks::set(image, webhook, context),

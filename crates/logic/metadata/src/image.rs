@@ -17,6 +17,7 @@ mod restore;
 mod routes;
 mod snapshot;
 mod sqs;
+mod users;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +69,7 @@ pub struct MetadataImage {
     node_secret: Bytes,
     shared_bucket: Option<Arc<crate::SharedBucket>>,
     rules: Arc<BTreeSet<AccessRule>>,
+    permissions: crate::permission::Permissions,
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
     mirrors: Arc<BTreeMap<String, Arc<Mirror>>>,
@@ -265,6 +267,11 @@ impl MetadataImage {
         self.topics.get(name)
     }
 
+    /// Does the same for a text that need not be a valid name.
+    pub(crate) fn topic_named(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.topics.get(name)
+    }
+
     pub fn topic_by_id(&self, topic: TopicId) -> Option<&Arc<Topic>> {
         self.by_id.get(&topic)
     }
@@ -322,12 +329,10 @@ impl MetadataImage {
             }
             MetadataRecord::BalancingSet { is_on } => self.is_balancing = *is_on,
             MetadataRecord::FeatureLevelRaised { level } => self.feature_level = self.feature_level.max(*level),
-            MetadataRecord::UserSet(user) => {
-                Arc::make_mut(&mut self.users).insert(user.name.clone(), Arc::new(user.clone()));
-                // The last administrator cannot be removed or demoted.
-                self.has_admin |= user.is_admin;
-            }
-            MetadataRecord::UserRemoved { name } => drop(Arc::make_mut(&mut self.users).remove(name)),
+            MetadataRecord::UserSet(user) => self.set_user(user),
+            MetadataRecord::UserRemoved { name } => self.remove_user(name),
+            MetadataRecord::PermissionSet(permission) => self.permissions.set(permission),
+            MetadataRecord::PermissionRemoved(scope) => self.permissions.remove(scope),
             MetadataRecord::BucketSet(bucket) => self.shared_bucket = Some(Arc::new(bucket.clone())),
             MetadataRecord::NodeSecretSet { secret } => self.node_secret = secret.clone(),
             MetadataRecord::RuleAdded(rule) => drop(Arc::make_mut(&mut self.rules).insert(rule.clone())),
@@ -347,7 +352,7 @@ impl MetadataImage {
             MetadataRecord::GroupConfigured { group, settings, creator } => {
                 self.configure_group(group, settings, creator.as_ref())
             }
-            MetadataRecord::Topology(change) => self.topology.apply(change),
+            MetadataRecord::Topology(change) => self.change_topology(change),
             MetadataRecord::SqsQueueSet(queue) => self.set_sqs_queue(queue),
             MetadataRecord::SqsQueueDeleted { name } => drop(self.sqs_queues.remove_mut(name.as_str())),
             MetadataRecord::SqsMoveAdvanced(progress) => self.advance_sqs_move(progress),

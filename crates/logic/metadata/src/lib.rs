@@ -22,6 +22,7 @@ pub mod image;
 pub mod mirror;
 pub mod nearest;
 pub mod node;
+pub mod permission;
 pub mod placement;
 pub mod plan;
 pub mod queue_names;
@@ -38,7 +39,7 @@ pub mod units;
 pub mod user;
 pub mod webhook;
 
-pub use access::Access;
+pub use access::{Access, Thing};
 pub use access_key::AccessKey;
 pub use assignment::Assignment;
 pub use command::{
@@ -49,6 +50,7 @@ pub use group_config::{GroupConfig, GroupConfigChange, ShareReset};
 pub use image::MetadataImage;
 pub use nearest::nearest;
 pub use node::{Member, NodeRegistration, NodeState};
+pub use permission::{AccountCommand, Permission, Scope};
 pub use placement::PlacementError;
 pub use plan::{Leading, PlanLimits, better_leader, metadata_voters, next_steps};
 pub use quota::{Quota, QuotaChange};

@@ -1,10 +1,12 @@
 //! The names that queues, exchanges and virtual hosts have among topics. A durable queue's topic has this name, and the rules
-//! about permissions use all of them.
+//! about permissions use all of them, beside the names that users know.
 //!
 //! Invariants:
 //! - These names are stored, so the mapping never changes.
 //! - A name keeps its beginning, so a rule about a prefix covers it.
 //! - The names of other virtual hosts than `/` begin with `amq.`, which no client can give to a queue of `/`.
+
+use std::borrow::Cow;
 
 use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
@@ -14,6 +16,17 @@ use crate::topic::is_internal_name;
 
 /// The most bytes that the name of a virtual host takes in that of a topic.
 const VHOST_BYTES_MAX: usize = 64;
+/// The digits of the hash in a name that had to be changed.
+const HASH_DIGITS: usize = 16;
+/// End the names of exchanges and channels in rules.
+pub const OF_EXCHANGE: &str = ":exchange";
+pub const OF_CHANNEL: &str = ":channel";
+/// Ends the names of the streams for locks and sorted sets. No other name of a stream has a space.
+pub const OF_VALUES: &str = " values";
+/// The name of the default exchange in permissions.
+pub const DEFAULT_EXCHANGE: &str = "amq.default";
+/// A dot that does not end the name of a virtual host or of a database.
+const ESCAPED_DOT: &str = "%2E";
 
 /// Returns the prefix of all names of a virtual host. That of `/` is empty.
 pub fn of_vhost(vhost: &str) -> String {
@@ -57,7 +70,73 @@ pub fn of_prefix(prefix: &str) -> String {
 
 /// Returns the name of an exchange in rules. No topic has such a name.
 pub fn of_exchange(vhost: &str, exchange: &str) -> String {
-    of_queue(vhost, exchange) + ":exchange"
+    of_queue(vhost, exchange) + OF_EXCHANGE
+}
+
+/// Returns whether a name in a rule is that of an exchange or of a channel.
+pub(crate) fn has_suffix(name: &str) -> bool {
+    name.ends_with(OF_EXCHANGE) || name.ends_with(OF_CHANNEL)
+}
+
+/// Returns the name of a queue as users write it in rules.
+pub(crate) fn known<'a>(vhost: &str, queue: &'a str) -> Cow<'a, str> {
+    match vhost {
+        DEFAULT_VHOST => queue.into(),
+        _ => [RESERVED_PREFIX, &vhost.replace('.', ESCAPED_DOT), ".", queue].concat().into(),
+    }
+}
+
+/// Returns whether a name among topics has the form of one that differs from what users know.
+pub(crate) fn is_rewritten(name: &str) -> bool {
+    let has_hash = |text: &str| match text.as_bytes().split_last_chunk::<HASH_DIGITS>() {
+        Some((start, hash)) => start.ends_with(b"-") && hash.iter().all(u8::is_ascii_hexdigit),
+        None => false,
+    };
+    has_hash(name) || split_vhost(name).is_some_and(|(vhost, _)| vhost.is_empty() || has_hash(vhost))
+}
+
+/// Splits a name outside `/` into that of its virtual host and the rest.
+pub(crate) fn split_vhost(name: &str) -> Option<(&str, &str)> {
+    name.strip_prefix(RESERVED_PREFIX)?.split_once('.')
+}
+
+/// Returns the topics that the queue and the stream with a known name would have; with `is_prefix`, how they would begin.
+pub(crate) fn topics_of(known: &str, is_prefix: bool) -> [String; 2] {
+    let topic =
+        |vhost: &str, name: &str| if is_prefix { of_vhost(vhost) + &of_prefix(name) } else { of_queue(vhost, name) };
+    let (vhost, queue) = split_vhost(known).unwrap_or((DEFAULT_VHOST, known));
+    let stream = known.replace('%', "%25").replace(' ', "%20");
+    [topic(&vhost.replace(ESCAPED_DOT, "."), queue), topic(DEFAULT_VHOST, &stream)]
+}
+
+/// Reads the `%20` and the like in a rule, or in the name of a stream or its group. An escaped dot stays, and so do bytes
+/// that are no UTF-8.
+pub fn unescaped(text: &str) -> Cow<'_, str> {
+    let Some((start, rest)) = text.split_once('%') else { return text.into() };
+    let mut bytes = start.as_bytes().to_vec();
+    for part in rest.split('%') {
+        if let Some((digits, tail)) = part.split_at_checked(2)
+            && let Ok(byte) = u8::from_str_radix(digits, 16)
+            && byte != b'.'
+        {
+            bytes.push(byte);
+            bytes.extend(tail.bytes());
+        } else {
+            bytes.push(b'%');
+            bytes.extend(part.bytes());
+        }
+    }
+    as_text(&bytes).into()
+}
+
+/// Returns a name of any bytes as users write it in rules.
+pub(crate) fn as_text(name: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in name.utf8_chunks() {
+        text += chunk.valid();
+        text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
+    }
+    text
 }
 
 /// Returns a name of letters, digits and `signs`. One that has to be changed or cut ends with a hash of the original.

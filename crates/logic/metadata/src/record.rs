@@ -119,6 +119,9 @@ pub enum MetadataRecord {
     RuleAdded(AccessRule),
     /// This rule about permissions does not exist any more.
     RuleRemoved(AccessRule),
+    /// A user has this permission. Needs feature level 22.
+    PermissionSet(crate::Permission),
+    PermissionRemoved(crate::Scope),
     /// This access key exists.
     AccessKeySet(AccessKey),
     /// An access key is withdrawn.
@@ -216,6 +219,8 @@ oneof! {
         WebhookSet(webhook) = 24,
         WebhookRemoved { name = 1 } = 25,
         Topology(change) = 26,
+        PermissionSet(permission) = 27,
+        PermissionRemoved(scope) = 28,
         GroupConfigured { group = 1, settings = 2, creator = 3 } = 30,
         SqsQueueSet(queue) = 40,
         SqsQueueDeleted { name = 1 } = 41,
@@ -307,10 +312,9 @@ impl fmt::Display for MetadataRecord {
             }
             Self::BalancingSet { is_on } => write!(f, "balancing-set is_on={is_on}"),
             Self::FeatureLevelRaised { level } => write!(f, "feature-level-raised level={level}"),
-            Self::UserSet(user) => {
-                write!(f, "user-set name={}{}", user.name, if user.is_admin { " is_admin=true" } else { "" })?;
-                write_given(f, "roles", &user.roles.join(","))
-            }
+            Self::UserSet(user) => write_user(f, user),
+            Self::PermissionSet(it) => write!(f, "permission-set {} {:?}", it.scope, it.patterns()),
+            Self::PermissionRemoved(scope) => write!(f, "permission-removed {scope}"),
             Self::UserRemoved { name } => write!(f, "user-removed name={name}"),
             Self::BucketSet(bucket) => write!(f, "bucket-set id={} nodes={}", bucket.id, bucket.found_by.len()),
             Self::RemainsSet(it) => write!(f, "remains-set topic={} is_expired={}", it.topic.id, it.is_expired),
@@ -342,6 +346,12 @@ impl fmt::Display for MetadataRecord {
             }
         }
     }
+}
+
+fn write_user(f: &mut fmt::Formatter<'_>, user: &User) -> fmt::Result {
+    write!(f, "user-set name={}{}", user.name, if user.is_admin { " is_admin=true" } else { "" })?;
+    write_given(f, "roles", &user.roles.join(","))?;
+    user.limits.iter().try_for_each(|(limit, value)| write!(f, " {}={value}", limit.name()))
 }
 
 fn write_topic(f: &mut fmt::Formatter<'_>, topic: &Topic) -> fmt::Result {

@@ -1,6 +1,8 @@
 //! The users of the cluster. Their passwords are stored only as the values with which SCRAM (RFC 5802) checks them.
 
 use bytes::Bytes;
+use highwater_routing::extensions::USER_TAG_PREFIX;
+use highwater_routing::limit::Limits;
 use highwater_types::message;
 
 /// The most users of a cluster.
@@ -10,7 +12,13 @@ pub const ROLES_MAX: usize = 16;
 /// The longest name of a user, in bytes.
 const NAME_BYTES_MAX: usize = 128;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// RabbitMQ's tags that let a user use its management API.
+pub const ADMINISTRATOR: &str = "administrator";
+pub const MONITORING: &str = "monitoring";
+pub const POLICYMAKER: &str = "policymaker";
+pub const MANAGEMENT: &str = "management";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
     pub name: String,
     /// A random number that changes with the password. A login is valid as long as it stays.
@@ -23,9 +31,11 @@ pub struct User {
     pub is_admin: bool,
     /// The roles, whose rules are also about the user, sorted.
     pub roles: Vec<String>,
+    /// Needs feature level 22.
+    pub limits: Limits,
 }
 
-message! { User { name = 1, password_id = 2, sha256 = 3, sha512 = 4, is_admin = 5, roles = 6 } }
+message! { User { name = 1, password_id = 2, sha256 = 3, sha512 = 4, is_admin = 5, roles = 6, limits = 7 } }
 
 /// The values that check a password. Nobody can log in with them.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -53,6 +63,17 @@ impl std::fmt::Debug for Verifier {
 }
 
 impl User {
+    /// Returns its tags. Each but `administrator` is a role.
+    pub fn tags(&self) -> impl Iterator<Item = &str> {
+        let of_roles = self.roles.iter().filter_map(|role| role.strip_prefix(USER_TAG_PREFIX));
+        self.is_admin.then_some(ADMINISTRATOR).into_iter().chain(of_roles)
+    }
+
+    /// Returns whether it has a tag for the management API.
+    pub fn is_manager(&self) -> bool {
+        self.tags().any(|tag| [ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT].contains(&tag))
+    }
+
     /// Returns what is wrong with a user's name, if anything. A colon separates name and password in HTTP.
     pub fn invalid_name(name: &str) -> Option<&'static str> {
         match name {

@@ -17,7 +17,7 @@ fn access_keys_have_the_bytes_of_level_11() {
     Cluster::at(FeatureLevel::TEN).refuses(create.clone(), "needs feature level 11");
 
     let (mut cluster, sha256, sha512) = (Cluster::at(FeatureLevel::ELEVEN), Verifier::default(), Verifier::default());
-    let user = User { name: "ann".into(), password_id: 1, sha256, sha512, is_admin: true, roles: Vec::new() };
+    let user = User { name: "ann".into(), password_id: 1, sha256, sha512, is_admin: true, ..User::default() };
     cluster.run(Command::SetUser { user, mode: SetUserMode::Create, node_secret: "nodes".into() }).unwrap();
     cluster.run(create.clone()).unwrap();
     let image = cluster.image.to_bytes();

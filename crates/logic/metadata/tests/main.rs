@@ -11,6 +11,7 @@ mod access_keys;
 mod formats;
 mod level17;
 mod mirrors;
+mod permissions;
 mod restore;
 mod shares;
 mod sqs;

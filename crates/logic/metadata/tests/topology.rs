@@ -88,13 +88,13 @@ impl Cluster {
     }
 }
 
-fn declare(vhost: &str, declare: DeclareQueue, may_adopt: bool) -> Command {
+pub(super) fn declare(vhost: &str, declare: DeclareQueue, may_adopt: bool) -> Command {
     let by = ConnectionId { node: NodeId::new(2), incarnation: 7, number: 8 };
     let queue = declare.into_queue(vhost, QueueId::from_bytes([0xEE; 16]), by).unwrap().into();
     Command::Topology(Request::DeclareQueue { queue, may_adopt })
 }
 
-fn durable(name: &str) -> DeclareQueue {
+pub(super) fn durable(name: &str) -> DeclareQueue {
     DeclareQueue { name: name.into(), is_durable: true, ..Default::default() }
 }
 

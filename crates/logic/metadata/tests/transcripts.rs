@@ -283,7 +283,7 @@ fn set_user(mut words: Words) -> Command {
     };
     let (sha256, sha512) = (Verifier { iterations: 4_096, ..Verifier::default() }, Verifier::default());
     let is_admin = words.take("admin").is_some();
-    let user = User { name: words.name.unwrap(), password_id: 7, sha256, sha512, is_admin, roles: Vec::new() };
+    let user = User { name: words.name.unwrap(), password_id: 7, sha256, sha512, is_admin, ..User::default() };
     Command::SetUser { user, mode, node_secret: b"secret".to_vec().into() }
 }
 

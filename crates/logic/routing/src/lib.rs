@@ -4,9 +4,11 @@
 
 pub mod extensions;
 pub mod filter;
+pub mod limit;
 pub mod message;
 pub mod misuse;
 pub mod name_pattern;
+pub mod pattern;
 pub mod refusal;
 mod selector;
 pub mod table;

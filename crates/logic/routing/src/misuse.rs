@@ -54,6 +54,14 @@ pub enum Misuse<'a> {
     TooManyConsumers(usize),
     #[error("vhost '{0}' is deleted")]
     DeletedVhost(&'a str),
+    #[error("connection refused for user '{user}': user connection limit ({max}) is reached")]
+    UserConnections { user: &'a str, max: u64 },
+    #[error("access to vhost '{vhost}' refused for user '{user}': connection limit ({max}) is reached")]
+    VhostConnections { vhost: &'a str, user: &'a str, max: u64 },
+    #[error("number of channels opened for user '{user}' has reached the maximum allowed user limit of ({max})")]
+    UserChannels { user: &'a str, max: u64 },
+    #[error("{operation} access to topic '{key}' in {} refused for user '{user}'", named("exchange", .vhost, .exchange))]
+    DeniedKey { operation: Operation, key: &'a str, vhost: &'a str, exchange: &'a str, user: &'a str },
     #[error("{} refused for user '{user}': {reason}", access(*.operation, .kind, .vhost, .name))]
     Denied { operation: Operation, kind: &'a str, vhost: &'a str, name: &'a str, user: &'a str, reason: &'a str },
 }
@@ -62,10 +70,15 @@ impl From<Misuse<'_>> for Refusal {
     fn from(misuse: Misuse<'_>) -> Self {
         let kind = match misuse {
             Misuse::DeletedVhost(_) => RefusalKind::Unavailable,
-            Misuse::ReusedTag(_) | Misuse::TooManyConsumers(_) => RefusalKind::NotAllowed,
-            Misuse::InExclusiveUse(_) | Misuse::InternalExchange { .. } | Misuse::Denied { .. } => {
-                RefusalKind::AccessRefused
-            }
+            Misuse::ReusedTag(_)
+            | Misuse::TooManyConsumers(_)
+            | Misuse::UserConnections { .. }
+            | Misuse::VhostConnections { .. }
+            | Misuse::UserChannels { .. } => RefusalKind::NotAllowed,
+            Misuse::InExclusiveUse(_)
+            | Misuse::InternalExchange { .. }
+            | Misuse::Denied { .. }
+            | Misuse::DeniedKey { .. } => RefusalKind::AccessRefused,
             Misuse::StreamWithoutAcks(_)
             | Misuse::ExclusiveOnStream(_)
             | Misuse::GetOnStream(_)

@@ -29,6 +29,7 @@ enum Token {
 type Choices = Vec<Vec<Token>>;
 
 /// Returns the names that an expression matches; `None` if it is invalid, or no list of them is exact.
+#[allow(clippy::disallowed_methods, reason = "reads an administrator's text of bounded length, and compiles nothing")]
 pub fn names_of(pattern: &str) -> Option<BTreeSet<Names>> {
     if pattern.is_empty() {
         return Some(BTreeSet::new());

@@ -120,10 +120,26 @@ class ListRulesRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ListRulesResponse(_message.Message):
-    __slots__ = ("rules",)
+    __slots__ = ("rules", "permissions")
     RULES_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     rules: _containers.RepeatedCompositeFieldContainer[AccessRule]
-    def __init__(self, rules: _Optional[_Iterable[_Union[AccessRule, _Mapping]]] = ...) -> None: ...
+    permissions: _containers.RepeatedCompositeFieldContainer[PermissionPattern]
+    def __init__(self, rules: _Optional[_Iterable[_Union[AccessRule, _Mapping]]] = ..., permissions: _Optional[_Iterable[_Union[PermissionPattern, _Mapping]]] = ...) -> None: ...
+
+class PermissionPattern(_message.Message):
+    __slots__ = ("user", "vhost", "exchange", "operation", "pattern")
+    USER_FIELD_NUMBER: _ClassVar[int]
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    user: str
+    vhost: str
+    exchange: str
+    operation: str
+    pattern: str
+    def __init__(self, user: _Optional[str] = ..., vhost: _Optional[str] = ..., exchange: _Optional[str] = ..., operation: _Optional[str] = ..., pattern: _Optional[str] = ...) -> None: ...
 
 class CreateUserRequest(_message.Message):
     __slots__ = ("name", "password", "admin")

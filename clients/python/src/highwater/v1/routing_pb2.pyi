@@ -408,7 +408,7 @@ class ImportDefinitionsRequest(_message.Message):
     def __init__(self, json: _Optional[bytes] = ..., vhost: _Optional[str] = ..., validate_only: bool = ...) -> None: ...
 
 class ImportDefinitionsResponse(_message.Message):
-    __slots__ = ("virtual_hosts", "exchanges", "queues", "bindings", "existing", "skipped", "policies")
+    __slots__ = ("virtual_hosts", "exchanges", "queues", "bindings", "existing", "skipped", "policies", "users", "permissions", "limits")
     VIRTUAL_HOSTS_FIELD_NUMBER: _ClassVar[int]
     EXCHANGES_FIELD_NUMBER: _ClassVar[int]
     QUEUES_FIELD_NUMBER: _ClassVar[int]
@@ -416,6 +416,9 @@ class ImportDefinitionsResponse(_message.Message):
     EXISTING_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     POLICIES_FIELD_NUMBER: _ClassVar[int]
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
     virtual_hosts: int
     exchanges: int
     queues: int
@@ -423,7 +426,10 @@ class ImportDefinitionsResponse(_message.Message):
     existing: int
     skipped: _containers.RepeatedCompositeFieldContainer[SkippedDefinition]
     policies: int
-    def __init__(self, virtual_hosts: _Optional[int] = ..., exchanges: _Optional[int] = ..., queues: _Optional[int] = ..., bindings: _Optional[int] = ..., existing: _Optional[int] = ..., skipped: _Optional[_Iterable[_Union[SkippedDefinition, _Mapping]]] = ..., policies: _Optional[int] = ...) -> None: ...
+    users: int
+    permissions: int
+    limits: int
+    def __init__(self, virtual_hosts: _Optional[int] = ..., exchanges: _Optional[int] = ..., queues: _Optional[int] = ..., bindings: _Optional[int] = ..., existing: _Optional[int] = ..., skipped: _Optional[_Iterable[_Union[SkippedDefinition, _Mapping]]] = ..., policies: _Optional[int] = ..., users: _Optional[int] = ..., permissions: _Optional[int] = ..., limits: _Optional[int] = ...) -> None: ...
 
 class SkippedDefinition(_message.Message):
     __slots__ = ("what", "advice")

@@ -10,7 +10,7 @@ use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_types::{ErrorCode, Operation, QuotaKind};
 use tokio::sync::Notify;
 
-use super::{Kind, Publication, access, check_name};
+use super::{Kind, Publication, check_name};
 use crate::{ApiError, Budget, Result, Service, locked};
 
 /// The most bytes that wait for one subscriber.
@@ -156,11 +156,8 @@ impl Subscriber {
     /// When the client may not read all these channels, or has too many subscriptions.
     pub fn subscribe(&mut self, kind: Kind, name: &[u8], fixed: &[u8]) -> Result<()> {
         let needed = match kind {
-            Kind::Pattern => {
-                let prefix = highwater_metadata::queue_names::of_prefix(&String::from_utf8_lossy(fixed));
-                Access { is_prefix: true, ..Access::topic(Operation::Read, &prefix) }.into_owned()
-            }
-            Kind::Channel | Kind::Separate => access(Operation::Read, name),
+            Kind::Pattern => Access::channels(Operation::Read, fixed),
+            Kind::Channel | Kind::Separate => Access::channel(Operation::Read, name),
         };
         self.service.check("subscribe", &needed).and_then(|()| check_name(name))?;
         let subject = (kind, Bytes::copy_from_slice(name));
@@ -236,7 +233,7 @@ impl Subscriber {
             let Some((needed, _)) = self.subjects.get(&subject) else { continue };
             if self.service.login().name().is_some() {
                 self.service.check("subscribe", needed)?;
-                if notice.pattern.is_some() && !self.service.may(&access(Operation::Read, channel)) {
+                if notice.pattern.is_some() && !self.service.may(&Access::channel(Operation::Read, channel)) {
                     continue;
                 }
             }

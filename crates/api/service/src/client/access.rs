@@ -28,7 +28,10 @@ impl Client {
     pub fn list_rules(&self, _: v1::ListRulesRequest) -> BoxFuture<'_, Result<v1::ListRulesResponse>> {
         Box::pin(async move {
             let rules = self.find_rules(Ok(RuleFilter::default()))?;
-            Ok(v1::ListRulesResponse { rules: rules.into_iter().map(rules::to_wire).collect() })
+            Ok(v1::ListRulesResponse {
+                rules: rules.into_iter().map(rules::to_wire).collect(),
+                permissions: self.0.permission_patterns(),
+            })
         })
     }
 

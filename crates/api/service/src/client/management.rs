@@ -8,7 +8,9 @@ use highwater_types::{FeatureLevel, NodeId};
 
 use super::Client;
 use crate::Result;
-use crate::management::{Definitions, Permissions, ReadFile, TaggedUser, UserChange};
+use crate::management::{
+    Definitions, LimitChange, Permission, ReadFile, Scope, TaggedUser, UserChange, about_permission, about_scope,
+};
 use crate::topology::VirtualHost;
 
 impl Client {
@@ -58,8 +60,7 @@ impl Client {
 
     /// Creates or changes a user, and returns whether it is new.
     pub fn put_user(&self, change: UserChange) -> BoxFuture<'_, Result<bool>> {
-        let about = format!("user:{} tags:{}", change.name, change.tags.join(","));
-        self.altering("put_user", about, self.0.put_user(change))
+        self.altering("put_user", change.about(), self.0.put_user(change))
     }
 
     /// Deletes a user with the rules that name it.
@@ -67,19 +68,27 @@ impl Client {
         self.altering("delete_user", format!("user:{name}"), self.0.remove_user_with_rules(name))
     }
 
-    /// Returns the permissions of all users in all virtual hosts.
-    pub fn permissions(&self) -> Result<Vec<Permissions>> {
+    /// Returns the permissions and topic permissions of all users.
+    pub fn permissions(&self) -> Result<Vec<Permission>> {
         self.0.check("list_rules", &Access::cluster(Describe)).map(|()| self.0.permissions())
     }
 
-    /// Replaces the permissions of a user in a virtual host, and returns whether there were none.
-    pub fn set_permissions(&self, permissions: Permissions) -> BoxFuture<'_, Result<bool>> {
-        let about = format!("user:{} vhost:{} {:?}", permissions.user, permissions.vhost, permissions.patterns);
-        self.altering("set_permissions", about, self.0.set_permissions(permissions))
+    /// Replaces a permission, and returns whether there was none.
+    pub fn set_permissions(&self, permission: Permission) -> BoxFuture<'_, Result<bool>> {
+        self.altering("set_permissions", about_permission(&permission), self.0.set_permission(permission))
     }
 
-    pub fn clear_permissions<'a>(&'a self, user: &'a str, vhost: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.altering("clear_permissions", format!("user:{user} vhost:{vhost}"), self.0.clear_permissions(user, vhost))
+    pub fn clear_permissions(&self, scope: Scope) -> BoxFuture<'_, Result<()>> {
+        self.altering("clear_permissions", about_scope(&scope), self.0.clear_permission(scope))
+    }
+
+    pub fn set_limit(&self, change: LimitChange) -> BoxFuture<'_, Result<()>> {
+        self.altering("set_limit", change.about(), self.0.change_account(change.into()))
+    }
+
+    /// Checks that the client may use the management API at all.
+    pub fn check_manager(&self) -> Result<()> {
+        self.0.check_manager()
     }
 
     /// Does work that needs the permission to alter the cluster.

@@ -14,6 +14,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use highwater_broker::node::{Node, NodeOptions};
 use highwater_proto::v1;
+use highwater_routing::limit::{Limit, Limited};
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::clock::Clock;
 use highwater_types::{LeaderEpoch, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicPartition};
@@ -66,8 +67,9 @@ const FOR_EVERYBODY: [&str; 29] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 15] = [
+const NO_OPERATIONS: [&str; 16] = [
     "admit_decoded",
+    "check_manager",
     "broadcast",
     "charge_requests",
     "stream_named",
@@ -192,14 +194,15 @@ const TOPICS: [Row; 21] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 38] = rows! { id;
+const CLUSTER: [Row; 39] = rows! { id;
     has_policies() sync;
     tagged_users() sync;
     put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
     remove_user_with_rules(USER);
     permissions() sync;
     set_permissions(Default::default());
-    clear_permissions(USER, "/");
+    clear_permissions(Default::default());
+    set_limit(crate::management::LimitChange { of: Limited::User(USER.to_owned()), limit: Limit::Channels, value: None });
     cluster_view() sync;
     has_users() sync;
     allowed_operations(ResourceKind::Topic, TOPIC) sync;

@@ -5,16 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use highwater_metadata::{MetadataImage, Topic};
+use highwater_routing::pattern::{Effort, Matching, Pattern};
 use highwater_runtime::blocking;
 use highwater_types::LogIndex;
-use regex::bytes::{Regex, RegexBuilder};
 
 use crate::{ApiError, Rejection, Result, Subject, locked};
 
 /// The longest expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 4 * 1024;
-/// The most memory of a compiled expression, in bytes. The time of a match grows with it.
-const COMPILED_BYTES_MAX: usize = 256 * 1024;
 /// The most expressions whose matches are kept.
 const KEPT_MAX: usize = 256;
 
@@ -45,9 +43,7 @@ impl Patterns {
             return Ok(Arc::clone(&kept.topics));
         }
         let search = blocking(move || {
-            let regex = compile(&pattern).map_err(|error| Subject::Pattern.with(error))?;
-            let is_match = |topic: &&Arc<Topic>| !topic.is_internal() && regex.is_match(topic.name.as_str().as_bytes());
-            let topics = image.topics().filter(is_match).cloned().collect();
+            let topics = search(&pattern, &image).map_err(|error| Subject::Pattern.with(error))?.into();
             Ok::<_, Rejection>((pattern, Matches { revision: image.revision(), topics }))
         });
         let (pattern, found) = search.await.map_err(|_| Subject::Group.with(ApiError::shutting_down()))??;
@@ -64,38 +60,24 @@ impl Patterns {
     }
 }
 
-fn compile(pattern: &str) -> Result<Regex> {
+fn search(pattern: &str, image: &MetadataImage) -> Result<Vec<Arc<Topic>>> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(ApiError::invalid(format!(
             "the regular expression exceeds the limit of {PATTERN_BYTES_MAX} bytes"
         )));
     }
-    // The names of topics are ASCII, and classes such as `\w` are far smaller without Unicode.
-    let build = |text: &str| RegexBuilder::new(text).unicode(false).size_limit(COMPILED_BYTES_MAX).build();
-    let plain = without_quotes(pattern);
-    // Checked alone first, because `a)|(b` becomes valid between parentheses.
-    build(&plain).and_then(|_| build(&format!("^(?:{plain})$"))).map_err(|error| {
-        let error = error.to_string();
-        let reason = error.lines().next_back().unwrap_or_default().trim_start_matches("error: ");
-        ApiError::invalid(format!("{pattern:?} is not a valid regular expression: {reason}"))
-    })
-}
-
-/// Escapes the text between `\Q` and `\E`, which Java's `Pattern.quote` writes and the library does not know.
-fn without_quotes(mut rest: &str) -> String {
-    let mut plain = String::new();
-    while let Some((before, escaped)) = rest.split_once('\\') {
-        plain += before;
-        let mut after = escaped.chars();
-        let first = after.next();
-        rest = after.as_str();
-        if first == Some('Q') {
-            let quoted;
-            (quoted, rest) = rest.split_once(r"\E").unwrap_or((rest, ""));
-            plain += &regex::escape(quoted);
-        } else {
-            plain.extend(['\\'].into_iter().chain(first));
+    let invalid =
+        |reason: String| ApiError::invalid(format!("{pattern:?} is not a valid regular expression: {reason}"));
+    let compiled = Pattern::compile(pattern, Matching::Whole).map_err(|error| invalid(error.to_string()))?;
+    if compiled.has_look_around() {
+        return Err(invalid("subscriptions have no look-ahead and no look-behind".to_owned()));
+    }
+    let mut effort = Effort::default();
+    let mut topics = Vec::new();
+    for topic in image.topics().filter(|topic| !topic.is_internal()) {
+        if compiled.is_match_within(topic.name.as_str(), &mut effort).map_err(|error| invalid(error.to_string()))? {
+            topics.push(Arc::clone(topic));
         }
     }
-    plain + rest
+    Ok(topics)
 }

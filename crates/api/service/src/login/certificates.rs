@@ -24,6 +24,7 @@ impl FromStr for CertificateRule {
     type Err = String;
 
     /// Reads `DEFAULT`, or `RULE:PATTERN/REPLACEMENT/` with `L` or `U` at the end for lower or upper case.
+    #[allow(clippy::disallowed_methods, reason = "the expression is a setting of the node")]
     fn from_str(text: &str) -> Result<Self, String> {
         if text == "DEFAULT" {
             return Ok(Self { pattern: None, replacement: String::new(), case: Case::Same });

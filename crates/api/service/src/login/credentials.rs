@@ -73,14 +73,8 @@ impl Service {
     async fn change_user(&self, name: &str, mechanism: Mechanism, verifier: Verifier) -> Result<()> {
         let known = self.router.image().user(name).cloned();
         let mode = if known.is_some() { SetUserMode::Replace } else { SetUserMode::CreateOrdinary };
-        let mut user = known.map(|user| User::clone(&user)).unwrap_or_else(|| User {
-            name: name.to_owned(),
-            password_id: 0,
-            sha256: Verifier::default(),
-            sha512: Verifier::default(),
-            is_admin: false,
-            roles: Vec::new(),
-        });
+        let mut user =
+            known.map(|user| User::clone(&user)).unwrap_or_else(|| User { name: name.to_owned(), ..User::default() });
         user.password_id = u64::from_le_bytes(random::<8>());
         match mechanism {
             Mechanism::Sha256 => user.sha256 = verifier,

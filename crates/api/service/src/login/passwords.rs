@@ -58,8 +58,13 @@ impl Password {
         self.source(mechanism).map(derive).unwrap_or_default()
     }
 
+    /// Returns whether it stands for this text. Takes as long.
+    pub(crate) fn is(&self, text: &str) -> bool {
+        Mechanism::ALL.into_iter().any(|mechanism| hash::is_password(mechanism, &self.verifier(mechanism), text))
+    }
+
     /// Returns whether a user has this password in this form. Takes as long.
-    pub(super) fn is_of(&self, user: &User) -> bool {
+    pub(crate) fn is_of(&self, user: &User) -> bool {
         Mechanism::ALL.into_iter().all(|mechanism| match (verifier_of(user, mechanism), self.source(mechanism)) {
             (stored, Some((text, salt))) => {
                 stored.imported_salt == salt && hash::is_derived_from(mechanism, stored, &text)

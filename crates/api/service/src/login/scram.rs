@@ -151,8 +151,7 @@ mod tests {
             password_id: 7,
             sha256,
             sha512,
-            is_admin: false,
-            roles: Vec::new(),
+            ..User::default()
         }));
         Arc::new(image)
     }

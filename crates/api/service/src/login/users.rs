@@ -69,7 +69,7 @@ impl Service {
         let made = runtime::blocking(move || {
             let [sha256, sha512] = Mechanism::ALL.map(|mechanism| password.verifier(mechanism));
             let password_id = u64::from_le_bytes(random::<8>());
-            User { name, password_id, sha256, sha512, is_admin, roles: Vec::new() }
+            User { name, password_id, sha256, sha512, is_admin, ..User::default() }
         });
         let user = made.await.map_err(|_| ApiError::shutting_down())?;
         drop(turn);

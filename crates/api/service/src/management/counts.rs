@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
-use highwater_metadata::Access;
+use highwater_metadata::{Access, Thing};
 use highwater_proto::v1;
 use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::QUEUE_GROUP;
@@ -66,9 +66,8 @@ impl Service {
         }
         for queue in queues {
             let topic = summary.topics.get_key_value(queue.topic()).filter(|(_, topic)| topic.leaderless == 0);
-            let Some((name, topic)) =
-                topic.filter(|(name, _)| self.may(&Access::topic(Operation::Describe, name.as_str())))
-            else {
+            let seeing = |name| Access { thing: Thing::Queue, ..Access::topic(Operation::Describe, name) };
+            let Some((name, topic)) = topic.filter(|(name, _)| self.may(&seeing(name.as_str()))) else {
                 continue;
             };
             // A stream has no queue group, and a queue gets it when it is first used.

@@ -2,12 +2,16 @@
 //!
 //! Invariant: nothing changes until every definition of an import has succeeded on a copy of the metadata.
 
+mod accounts;
+
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _};
 use highwater_metadata::{MetadataImage, Reply};
 use highwater_proto::v1::{self, ImportDefinitionsRequest, ImportDefinitionsResponse};
 use highwater_routing::topology::{DeclareQueue, QueueKind, Request, VhostSettings};
 use highwater_types::{FeatureLevel, PartitionId, TopicPartition};
 
+use self::accounts::Accounts;
 use super::changes::{binding_request, exchange_request};
 use super::policies::policy_request;
 use crate::forward::done_in_part;
@@ -53,6 +57,7 @@ pub struct Rehearsal {
     pub existing: u64,
     /// The changes of each [`Stage`].
     stages: [Vec<Step>; 6],
+    accounts: Accounts,
 }
 
 impl Service {
@@ -81,21 +86,54 @@ impl Service {
         self.require(FeatureLevel::NINE, "an import of definitions")?;
         request.vhost.as_deref().map(|name| self.managed_host(name)).transpose()?;
         let (image, validate_only) = (MetadataImage::clone(&self.router.image()), request.validate_only);
-        let mut rehearsal = Rehearsal { service: self.clone(), image, existing: 0, stages: Default::default() };
+        let mut rehearsal = Rehearsal {
+            service: self.clone(),
+            image,
+            existing: 0,
+            stages: Default::default(),
+            accounts: Accounts::default(),
+        };
         let rehearsed =
             highwater_runtime::blocking(move || read(&mut rehearsal, request).map(|skipped| (skipped, rehearsal)));
-        let (skipped, Rehearsal { existing, stages, .. }) =
+        let (skipped, Rehearsal { existing, stages, accounts, .. }) =
             rehearsed.await.map_err(|_| ApiError::shutting_down())??;
         let [virtual_hosts, _, policies, exchanges, queues, bindings] =
             stages.each_ref().map(|steps| steps.len() as u64);
-        for steps in if validate_only { Default::default() } else { stages } {
-            let mut results = stream::iter(steps).map(carry_out).buffer_unordered(CHANGES_AT_ONCE).boxed();
-            while let Some(result) = results.next().await {
-                result.map_err(|cause| done_in_part("repeat the import: some definitions may be created", &cause))?;
+        let [users, permissions, limits] =
+            [accounts.users.len(), accounts.permissions.len(), accounts.limits.len()].map(|count| count as u64);
+        if !validate_only {
+            for steps in stages {
+                together(steps, |step| Box::pin(carry_out(step))).await?;
             }
+            accounts.carry_out(self).await?;
         }
-        Ok(ImportDefinitionsResponse { virtual_hosts, policies, exchanges, queues, bindings, existing, skipped })
+        Ok(ImportDefinitionsResponse {
+            virtual_hosts,
+            policies,
+            exchanges,
+            queues,
+            bindings,
+            users,
+            permissions,
+            limits,
+            existing,
+            skipped,
+        })
     }
+}
+
+/// Makes the changes of one stage.
+fn together<'a, T: Send + 'a>(
+    changes: Vec<T>,
+    make: impl FnMut(T) -> BoxFuture<'a, Result<()>> + Send + 'a,
+) -> BoxFuture<'a, Result<()>> {
+    let mut results = stream::iter(changes).map(make).buffer_unordered(CHANGES_AT_ONCE).boxed();
+    Box::pin(async move {
+        while let Some(result) = results.next().await {
+            result.map_err(|cause| done_in_part("repeat the import: some definitions may be created", &cause))?;
+        }
+        Ok(())
+    })
 }
 
 /// Makes a change. Waits for the topic of a new queue, so that all queues work when the import is answered.
@@ -115,7 +153,10 @@ impl Rehearsal {
 
     /// Returns whether nothing was declared, not even something that exists.
     pub fn is_empty(&self) -> bool {
-        self.existing == 0 && self.stages.iter().all(Vec::is_empty)
+        let Accounts { users, limits, permissions } = &self.accounts;
+        self.existing == 0
+            && self.stages.iter().all(Vec::is_empty)
+            && users.len() + limits.len() + permissions.len() == 0
     }
 
     /// Returns whether the cluster can have policies, and settings of virtual hosts.

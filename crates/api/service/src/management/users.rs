@@ -1,7 +1,9 @@
 //! Users as RabbitMQ's tools manage them. The tag `administrator` makes an administrator, and every other tag is a role.
 
+use highwater_metadata::user::{ADMINISTRATOR, MONITORING};
 use highwater_metadata::{Command, ROLES_MAX, SetUserMode, User};
 use highwater_routing::extensions::USER_TAG_PREFIX;
+use highwater_routing::limit::Limits;
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
 
@@ -10,8 +12,6 @@ use crate::login::Password;
 use crate::permissions::RuleFilter;
 use crate::{ApiError, Result, Service};
 
-const ADMINISTRATOR: &str = "administrator";
-const MONITORING: &str = "monitoring";
 /// The tag of a user who may put any name into `user_id`.
 pub(crate) const IMPERSONATOR: &str = "impersonator";
 
@@ -19,6 +19,7 @@ pub(crate) const IMPERSONATOR: &str = "impersonator";
 pub struct TaggedUser {
     pub name: String,
     pub tags: Vec<String>,
+    pub limits: Limits,
 }
 
 /// A user as it is to be.
@@ -30,13 +31,15 @@ pub struct UserChange {
     pub tags: Vec<String>,
 }
 
-fn tags_of(user: &User) -> impl Iterator<Item = &str> {
-    let of_roles = user.roles.iter().filter_map(|role| role.strip_prefix(USER_TAG_PREFIX));
-    user.is_admin.then_some(ADMINISTRATOR).into_iter().chain(of_roles)
+impl UserChange {
+    /// Returns the change as the audit records it.
+    pub(crate) fn about(&self) -> String {
+        format!("user:{} tags:{}", self.name, self.tags.join(","))
+    }
 }
 
 /// Returns the roles of a user with these tags. Those that stand for no tag stay.
-fn roles_with(user: Option<&User>, tags: &[String]) -> Result<Vec<String>> {
+pub(super) fn roles_with(user: Option<&User>, tags: &[String]) -> Result<Vec<String>> {
     let kept = user.into_iter().flat_map(|user| &user.roles).filter(|role| !role.starts_with(USER_TAG_PREFIX)).cloned();
     let tagged = tags.iter().filter(|tag| *tag != ADMINISTRATOR).map(|tag| format!("{USER_TAG_PREFIX}{tag}"));
     let mut roles: Vec<String> = kept.chain(tagged).collect();
@@ -65,6 +68,10 @@ pub(super) fn no_user(name: &str) -> ApiError {
     unknown(format!("no user '{name}'"))
 }
 
+pub(super) fn no_password() -> ApiError {
+    ApiError::invalid("a new user needs 'password' or 'password_hash'")
+}
+
 impl Service {
     /// Returns whether the client's user has a tag.
     pub(crate) fn has_tag(&self, tag: &str) -> bool {
@@ -74,12 +81,15 @@ impl Service {
     pub(crate) fn own_tags(&self) -> Vec<String> {
         let image = self.router.image();
         let user = self.login().name().and_then(|name| image.user(name));
-        user.into_iter().flat_map(|user| tags_of(user)).map(str::to_owned).collect()
+        user.into_iter().flat_map(|user| user.tags()).map(str::to_owned).collect()
     }
 
     pub(crate) fn tagged_users(&self) -> Vec<TaggedUser> {
-        let tagged =
-            |user: &User| TaggedUser { name: user.name.clone(), tags: tags_of(user).map(str::to_owned).collect() };
+        let tagged = |user: &User| TaggedUser {
+            name: user.name.clone(),
+            tags: user.tags().map(str::to_owned).collect(),
+            limits: user.limits.clone(),
+        };
         self.router.image().users().map(|user| tagged(user)).collect()
     }
 
@@ -90,7 +100,7 @@ impl Service {
         let known = self.router.image().user(&name).cloned();
         let (roles, is_admin) = (roles_with(known.as_deref(), &tags)?, tags.iter().any(|tag| tag == ADMINISTRATOR));
         match (&known, password) {
-            (None, None) => return Err(ApiError::invalid("a new user needs 'password' or 'password_hash'")),
+            (None, None) => return Err(no_password()),
             (None, Some(password)) => {
                 self.set_user(name.clone(), password, is_admin, SetUserMode::CreateOrdinary).await.map(drop)?
             }

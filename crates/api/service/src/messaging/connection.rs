@@ -91,7 +91,7 @@ pub struct ConsumerInfo {
 /// The connections of this node.
 #[derive(Debug, Default)]
 pub(super) struct Connections {
-    open: Mutex<BTreeMap<ConnectionId, ConnectionInfo>>,
+    pub(super) open: Mutex<BTreeMap<ConnectionId, ConnectionInfo>>,
     last_closed: Notify,
 }
 

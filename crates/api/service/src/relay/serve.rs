@@ -90,6 +90,9 @@ impl Service {
     }
 
     async fn answer_node(&self, call: Bytes) -> Result<Bytes> {
+        if call.first() == Some(&crate::messaging::limits::COUNT_FORMAT) {
+            return self.answer_count(&call);
+        }
         if crate::broadcast::is_call(&call) { self.answer_broadcast(&call) } else { answer_to_wire(self, call).await }
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use highwater_metadata::{Access, MetadataImage, SqsQueue, queue_names};
+use highwater_metadata::{Access, MetadataImage, SqsQueue, Thing};
 use highwater_proto::v1;
 use highwater_routing::filter::Content;
 use highwater_routing::refusal::Refusal;
@@ -197,5 +197,5 @@ fn seeing(subscription: &Subscription) -> Access<'_> {
 }
 
 pub(super) fn access(operation: Operation, topic: &str) -> Access<'static> {
-    Access::topic(operation, &queue_names::of_exchange(SNS_VHOST, topic)).into_owned()
+    Access::within(operation, Thing::Exchange, SNS_VHOST, topic)
 }

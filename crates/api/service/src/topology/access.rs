@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use highwater_metadata::{Access, MetadataImage, queue_names};
+use highwater_metadata::{Access, MetadataImage, Thing, queue_names};
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    Binding, DEAD_LETTER_QUEUE, DEFAULT_VHOST, Destination, Policy, Queue, QueueKind, RESERVED_PREFIX, Request,
-    SNS_VHOST, routing_keys,
+    Binding, DEAD_LETTER_QUEUE, DEFAULT_VHOST, Destination, ExchangeKind, Policy, Queue, QueueKind, RESERVED_PREFIX,
+    Request, SNS_VHOST, routing_keys,
 };
 use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicName};
@@ -27,8 +27,8 @@ pub(super) struct Need<'a> {
 }
 
 impl<'a> Need<'a> {
-    fn new(operation: Operation, kind: &'static str, name: &'a str, in_rules: String) -> Self {
-        Self { access: Access { name: in_rules.into(), ..Access::topic(operation, "") }, kind, name }
+    fn of_topic(operation: Operation, name: &'a str) -> Self {
+        Self { access: Access::topic(operation, name).into_owned(), kind: "topic", name }
     }
 }
 
@@ -45,20 +45,41 @@ impl VirtualHost {
         self.may(self.of_entry())
     }
 
-    /// Checks that the client may publish a message. The default exchange has no permission of its own; each queue that the
-    /// message names is checked instead.
+    /// Checks that the client may publish a message. With the default exchange, each queue that it names is checked.
     pub(crate) fn check_publish(&self, exchange: &str, routing_key: &str, headers: Option<&Table>) -> Result<()> {
         match exchange {
             _ if self.service.login().name().is_none() => self.service.check("publish", &Access::topic(Write, ""))?,
             "" => routing_keys(routing_key, headers)?
-                .try_for_each(|key| self.check("publish", self.of_queue(Write, key)))?,
+                .try_for_each(|key| self.check("publish", self.of_default_route(key)))?,
             _ => self.check("publish", self.of_exchange(Write, exchange))?,
         }
-        if self.service.router.image().topology().exchange(&self.name, exchange).is_some_and(|found| found.is_internal)
-        {
+        let image = self.service.router.image();
+        if image.topology().exchange(&self.name, exchange).is_some_and(|found| found.is_internal) {
             return Err(Misuse::InternalExchange { vhost: &self.name, name: exchange }.into());
         }
-        Ok(())
+        self.check_keys(&image, "publish", Write, (exchange, routing_key), headers)
+    }
+
+    /// Checks the routing keys of a message or a binding, if the user has a topic permission for its exchange.
+    pub(super) fn check_keys(
+        &self,
+        image: &MetadataImage,
+        action: &'static str,
+        operation: Operation,
+        (exchange, key): (&str, &str),
+        headers: Option<&Table>,
+    ) -> Result<()> {
+        let Some(user) = self.service.login().name().filter(|user| image.permissions().has_user(user)) else {
+            return Ok(());
+        };
+        if image.topology().exchange(&self.name, exchange).is_some_and(|found| found.kind != ExchangeKind::Topic) {
+            return Ok(());
+        }
+        let access = Access::within(operation, Thing::Exchange, &self.name, exchange);
+        let Some(is_allowed) = image.permissions().key_check(user, &access.name, operation) else { return Ok(()) };
+        let Some(key) = routing_keys(key, headers)?.find(|key| !is_allowed(key)) else { return Ok(()) };
+        self.service.audit_refusal(action, &access, &|| format!("key:{key}"));
+        Err(Misuse::DeniedKey { operation, key, vhost: &self.name, exchange, user }.into())
     }
 
     /// Checks that the client may consume its direct replies, which have this name.
@@ -84,7 +105,11 @@ impl VirtualHost {
             if error.code != ErrorCode::PermissionDenied {
                 return error.into();
             }
-            let (user, reason) = (self.service.login().name().unwrap_or_default(), &error.to_string());
+            let user = self.service.login().name().unwrap_or_default();
+            let reason = &match access.thing {
+                Thing::Policies => format!("it needs the tag 'policymaker' or a rule of its own, and {error}"),
+                _ => error.to_string(),
+            };
             Misuse::Denied { operation: access.operation, kind, vhost: &self.name, name, user, reason }.into()
         })
     }
@@ -105,7 +130,7 @@ impl VirtualHost {
             }
             Request::SetPolicy { policy, .. } => self.of_policy(policy),
             Request::DeletePolicy { name, .. } => {
-                vec![Some(Need { name, kind: "policy", ..self.of_whole(AlterConfigs) })]
+                vec![Some(Need { name, kind: "policy", ..self.of_whole(AlterConfigs, Thing::Policies) })]
             }
             Request::DeclareExchange { exchange, .. } => {
                 let need = |operation| self.of_exchange(operation, &exchange.name);
@@ -150,21 +175,29 @@ impl VirtualHost {
             _ => self.of_destination(Write, destination),
         };
         let dead_letters = arguments.filter(|_| is_subscription).and_then(|it| it.get(DEAD_LETTER_QUEUE)?.as_str());
-        vec![end, self.of_exchange(Read, exchange), dead_letters.map(|it| Need::new(Write, "topic", it, it.to_owned()))]
+        vec![end, self.of_exchange(Read, exchange), dead_letters.map(|it| Need::of_topic(Write, it))]
     }
 
     /// A pattern may match any name, also of queues that are declared later.
     fn of_policy<'a>(&self, policy: &'a Policy) -> Vec<Option<Need<'a>>> {
-        let need = |operation| Some(Need { name: &policy.name, kind: "policy", ..self.of_whole(operation) });
-        let ways = policy.forwardings().flat_map(|(exchange, key)| [need(Read), self.of_forwarding(exchange, key)]);
-        [need(AlterConfigs)].into_iter().chain(ways).collect()
+        let need =
+            |operation, thing| Some(Need { name: &policy.name, kind: "policy", ..self.of_whole(operation, thing) });
+        let ways = policy
+            .forwardings()
+            .flat_map(|(exchange, key)| [need(Read, Thing::Queue), self.of_forwarding(exchange, key)]);
+        [need(AlterConfigs, Thing::Policies)].into_iter().chain(ways).collect()
     }
 
     /// Returns what it takes to do something to all queues and exchanges of the virtual host.
-    pub(super) fn of_whole(&self, operation: Operation) -> Need<'static> {
-        let mut need = Need::new(operation, "exchange", "", queue_names::whole_vhost(&self.name));
-        need.access.is_prefix = true;
-        need
+    pub(super) fn of_whole(&self, operation: Operation, thing: Thing) -> Need<'static> {
+        Need { access: Access::whole_vhost(operation, thing, &self.name), kind: "exchange", name: "" }
+    }
+
+    /// Returns what it takes to reach a queue through the default exchange.
+    fn of_default_route<'a>(&self, queue: &'a str) -> Option<Need<'a>> {
+        let mut need = self.of_queue(Write, queue)?;
+        need.access.thing = Thing::QueueByDefaultExchange;
+        Some(need)
     }
 
     fn of_new_queue<'a>(&self, image: &MetadataImage, queue: &'a Arc<Queue>) -> Vec<Need<'a>> {
@@ -192,28 +225,35 @@ impl VirtualHost {
     /// Returns what it takes to have messages passed on to an exchange, with this routing key or with any.
     fn of_forwarding<'a>(&self, exchange: &'a str, key: Option<&'a str>) -> Option<Need<'a>> {
         match (exchange, key) {
-            ("", Some(queue)) => self.of_queue(Write, queue),
-            ("", None) => Some(self.of_whole(Write)),
+            ("", Some(queue)) => self.of_default_route(queue),
+            ("", None) => Some(self.of_whole(Write, Thing::QueueByDefaultExchange)),
             _ => self.of_exchange(Write, exchange),
         }
     }
 
     fn of_entry(&self) -> Option<Need<'_>> {
-        (*self.name != *DEFAULT_VHOST)
-            .then(|| Need::new(Describe, "vhost", &self.name, queue_names::of_vhost(&self.name)))
+        (*self.name != *DEFAULT_VHOST).then(|| Need {
+            access: Access::within(Describe, Thing::Vhost, &self.name, ""),
+            kind: "vhost",
+            name: &self.name,
+        })
     }
 
     pub(super) fn of_destination<'a>(&self, operation: Operation, destination: &'a Destination) -> Option<Need<'a>> {
         match destination {
             Destination::Queue(name) => self.of_queue(operation, name),
             Destination::Exchange(name) => self.of_exchange(operation, name),
-            Destination::Topic(name) => Some(Need::new(operation, "topic", name, name.clone())),
+            Destination::Topic(name) => Some(Need::of_topic(operation, name)),
         }
     }
 
     /// Everybody may see the default exchange, and nobody can change or bind it.
     pub(super) fn of_exchange<'a>(&self, operation: Operation, name: &'a str) -> Option<Need<'a>> {
-        (!name.is_empty()).then(|| Need::new(operation, "exchange", name, queue_names::of_exchange(&self.name, name)))
+        (!name.is_empty()).then(|| Need {
+            access: Access::within(operation, Thing::Exchange, &self.name, name),
+            kind: "exchange",
+            name,
+        })
     }
 
     fn of_queue<'a>(&self, operation: Operation, name: &'a str) -> Option<Need<'a>> {
@@ -241,6 +281,6 @@ impl VirtualHost {
     }
 
     fn of_name<'a>(&self, operation: Operation, queue: &'a str) -> Need<'a> {
-        Need::new(operation, "queue", queue, queue_names::of_queue(&self.name, queue))
+        Need { access: Access::within(operation, Thing::Queue, &self.name, queue), kind: "queue", name: queue }
     }
 }

@@ -6,10 +6,10 @@
 use std::pin::pin;
 
 use futures_util::future::BoxFuture;
-use highwater_metadata::{Access, Command, Context, MetadataImage, Reply, decide};
+use highwater_metadata::{Access, Command, Context, Decision, MetadataImage, Reply, decide};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{Binding, Creator, Destination, Request};
-use highwater_types::{ErrorCode, FeatureLevel, TopicId};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, TopicId};
 
 use super::{Result, VirtualHost};
 use crate::ApiError;
@@ -56,13 +56,7 @@ impl VirtualHost {
     /// Checks a request as [`Self::submit`] and the controller would, and carries it out only in a copy of the metadata.
     pub(crate) fn rehearse(&self, image: &mut MetadataImage, request: Request) -> Result<()> {
         self.authorize(image, &request)?;
-        let (clock, policy) = (&self.service.clock, self.service.controller.policy());
-        let topic_id = TopicId::new(clock.unique_id());
-        let user = self.service.creator();
-        let context = Context { now: clock.now(), topic_id, seed: 0, policy, levels: Default::default(), user };
-        let decided = decide(image, &Command::Topology(request.by(self.creator())), &context);
-        let decision = decided.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
-        decision.records.iter().for_each(|record| image.replay(record));
+        let decision = self.service.rehearse(image, &Command::Topology(request.by(self.creator())))?;
         if let Reply::Refused(refusal) = decision.reply { Err(refusal) } else { Ok(()) }
     }
 
@@ -76,6 +70,9 @@ impl VirtualHost {
         let (action, needs) = (action_of(request), self.needs(image, request));
         self.service.check_contact(action)?;
         needs.iter().try_for_each(|need| self.check_need(action, need))?;
+        if let Request::SetBinding { binding, .. } = request {
+            self.check_keys(image, action, Operation::Read, (&binding.source, &binding.key), None)?;
+        }
         if let Request::SetBinding { binding: Binding { destination: Destination::Queue(name), .. }, .. } = request
             && let Some(queue) = image.topology().queue(&self.name, name)
         {
@@ -86,6 +83,22 @@ impl VirtualHost {
 }
 
 impl Service {
+    /// Decides a command as the controller would, and carries it out only in a copy of the metadata.
+    pub(crate) fn rehearse(&self, image: &mut MetadataImage, command: &Command) -> crate::Result<Decision> {
+        let context = Context {
+            now: self.clock.now(),
+            topic_id: TopicId::new(self.clock.unique_id()),
+            seed: 0,
+            policy: self.controller.policy(),
+            levels: Default::default(),
+            user: self.creator(),
+        };
+        let decision =
+            decide(image, command, &context).map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+        decision.records.iter().for_each(|record| image.replay(record));
+        Ok(decision)
+    }
+
     /// Has the controller decide a request, and waits until all nodes have its result.
     pub(super) fn commit_topology(&self, request: Request) -> BoxFuture<'_, crate::Result<Reply>> {
         Box::pin(async move {

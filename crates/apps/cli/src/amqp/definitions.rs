@@ -43,6 +43,15 @@ pub(super) async fn import(admin: &Admin, args: ImportArgs) -> Result<(), CliErr
             (if args.dry_run { "would set" } else { "set" }, if done.policies == 1 { "policy" } else { "policies" });
         text.push_str(&format!("\n{verb} {} {noun}", done.policies));
     }
+    if done.users + done.permissions + done.limits > 0 {
+        text.push_str(&format!(
+            "\n{} {}, {} and {}",
+            if args.dry_run { "would import" } else { "imported" },
+            count(done.users, "user"),
+            count(done.permissions, "permission"),
+            count(done.limits, "limit"),
+        ));
+    }
     for alike in done.skipped.chunk_by(|one, next| one.advice == next.advice) {
         text.extend(alike.iter().map(|skipped| format!("\nnot imported: {}", skipped.what)));
         text.extend(alike.first().map(|skipped| format!("\n  {}", skipped.advice)));
@@ -51,6 +60,7 @@ pub(super) async fn import(admin: &Admin, args: ImportArgs) -> Result<(), CliErr
     let object = json!({
         "dry_run": args.dry_run, "vhosts": done.virtual_hosts, "exchanges": done.exchanges, "queues": done.queues,
         "bindings": done.bindings, "policies": done.policies, "existing": done.existing, "skipped": skipped,
+        "users": done.users, "permissions": done.permissions, "limits": done.limits,
     });
     args.output.done(text, &object)
 }

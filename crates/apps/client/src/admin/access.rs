@@ -6,7 +6,27 @@ use highwater_types::{AccessRule, Operation, ResourceKind};
 
 use super::Admin;
 use crate::request::{RequestError, RetryPolicy};
-use crate::wire::wire_values;
+use crate::wire::{wire_structs, wire_values};
+
+/// One regular expression of a permission that was set through RabbitMQ's management API, or imported.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PermissionPattern {
+    /// The user.
+    pub user: String,
+    /// The virtual host.
+    pub vhost: String,
+    /// Set for a topic permission, which restricts the routing keys of this exchange.
+    pub exchange: Option<String>,
+    /// `configure`, `write` or `read`.
+    pub operation: String,
+    /// The expression, which may match any part of a name.
+    pub pattern: String,
+}
+
+wire_structs! {
+    PermissionPattern => PermissionPattern { user, vhost, exchange, operation, pattern }
+}
 
 impl Admin {
     /// Adds ACL rules. Existing rules are unchanged.
@@ -40,6 +60,14 @@ impl Admin {
     /// Fails if the request fails.
     pub async fn list_rules(&self) -> Result<Vec<AccessRule>, RequestError> {
         self.call(RetryPolicy::Idempotent, v1::ListRulesRequest {}, |answer| answer.rules).await
+    }
+
+    /// Returns the permissions that users have beside the rules, sorted by user.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn list_permissions(&self) -> Result<Vec<PermissionPattern>, RequestError> {
+        self.call(RetryPolicy::Idempotent, v1::ListRulesRequest {}, |answer| answer.permissions).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the leaders of an AMQP queue learn from others: its policies, and which messages were delivered.
+//! What AMQP's nodes learn from others: policies, which messages were delivered, and the connections that a limit counts.
 
 use highwater_amqp_wire::Method;
 use highwater_routing::table::Table;
@@ -73,5 +73,19 @@ fn a_message_is_marked_as_redelivered_only_if_some_leader_may_have_delivered_it(
         let mut client = declare_with(cluster, QUEUE, Table::default()).await;
         client.until_ready(QUEUE, 2).await;
         assert!(is_next_redelivered(&mut client).await);
+    });
+}
+
+#[test]
+fn a_limit_counts_the_connections_of_all_nodes_that_answer() {
+    simulate(3, async |cluster| {
+        cluster.ask("PUT /api/vhost-limits/%2F/max-connections", json!({"value": 1})).await;
+        let _first = amqp::connect(cluster, 0).await.unwrap();
+        for node in 0..3 {
+            assert!(amqp::connect(cluster, node).await.is_none(), "node {node}");
+        }
+        cluster.set(0, Power::Frozen);
+        until("the client can turn to another node", async || amqp::connect(cluster, 1).await.is_some()).await;
+        cluster.mend().await;
     });
 }

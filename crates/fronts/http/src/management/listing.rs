@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use regex::{Regex, RegexBuilder};
+use highwater_routing::pattern::{Effort, Matching, Pattern, escape};
 use serde_json::{Value, json};
 
 use super::{Request, reply};
@@ -12,8 +12,6 @@ use crate::problem::{Problem, Result};
 
 const PAGE_SIZE_DEFAULT: usize = 100;
 const PAGE_SIZE_MAX: usize = 500;
-/// Bounds the time that an expression takes to compile and to match.
-const REGEX_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy)]
 struct Page {
@@ -34,8 +32,7 @@ impl<'a> Listing<'a> {
     pub(super) fn select<T>(request: &'a Request, items: &mut Vec<T>, name: fn(&T) -> &str) -> Result<Self> {
         let (total, mut page) = (items.len(), None);
         if let Some(number) = request.parameter("page") {
-            let wanted = name_filter(request)?;
-            items.retain(|item| wanted.is_match(name(item)));
+            retain_named(request, items, name)?;
             page = Some(Page::new(number, request.parameter("page_size"), total, items.len())?);
         }
         if request.parameter("sort").is_none() {
@@ -100,11 +97,19 @@ fn arrange<T>(items: &mut Vec<T>, request: &Request, page: Option<Page>) -> Resu
     Ok(())
 }
 
-fn name_filter(request: &Request) -> Result<Regex> {
+fn retain_named<T>(request: &Request, items: &mut Vec<T>, name_of: fn(&T) -> &str) -> Result<()> {
+    let invalid =
+        |error| Problem::invalid(format!("Pagination parameters are invalid: the name cannot be used: {error}"));
     let name = request.parameter("name").unwrap_or_default();
-    let pattern = if request.flag("use_regex")? { name.to_owned() } else { regex::escape(name) };
-    let built = RegexBuilder::new(&pattern).case_insensitive(true).size_limit(REGEX_BYTES_MAX).build();
-    built.map_err(|error| Problem::invalid(format!("Pagination parameters are invalid: {error}")))
+    let text = if request.flag("use_regex")? { name.to_owned() } else { escape(name) };
+    let pattern = Pattern::compile(&text, Matching::AnyPartInAnyCase).map_err(invalid)?;
+    let mut effort = Effort::default();
+    for item in std::mem::take(items) {
+        if pattern.is_match_within(name_of(&item), &mut effort).map_err(invalid)? {
+            items.push(item);
+        }
+    }
+    Ok(())
 }
 
 /// Returns a field such as `message_stats.publish`.

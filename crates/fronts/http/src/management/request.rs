@@ -23,6 +23,7 @@ pub(super) struct Request {
 impl Request {
     pub(super) async fn read(head: &Parts, body: Body, may_be_large: bool, stage: Stage) -> Result<Self> {
         let client = Client::of(head)?;
+        client.check_manager()?;
         let query: Vec<(String, String)> = parse_form(head.uri.query().unwrap_or_default().as_bytes())?;
         let body = match may_be_large {
             true => body::with_messages(&client, body).await.map(|(bytes, permit)| body::holding(bytes, permit))?,

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use highwater_definitions::{SkippedDefinitions, vhost_json};
 use highwater_proto::v1;
+use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{Request, done, reply};
@@ -36,8 +37,12 @@ pub(super) async fn put(request: &Request, name: &str) -> Result<Response> {
 pub(super) async fn delete(request: &Request, name: &str) -> Result<Response> {
     let permissions = request.client.permissions().unwrap_or_default();
     request.client.remove_virtual_host(v1::RemoveVirtualHostRequest { name: name.to_owned() }).await?;
-    for entry in permissions.iter().filter(|entry| entry.vhost == name) {
-        request.client.clear_permissions(&entry.user, name).await?;
+    for entry in permissions.into_iter().filter(|entry| entry.scope.vhost == name) {
+        match request.client.clear_permissions(entry.scope).await {
+            // Only those that are stored as rules have outlived the virtual host.
+            Err(error) if error.code == ErrorCode::UnknownResource => {}
+            result => result?,
+        }
     }
     Ok(done(false))
 }

@@ -184,6 +184,8 @@ pub enum CommandError {
     LastAdmin { name: String },
     #[error("a user can have at most {ROLES_MAX} roles")]
     TooManyRoles,
+    #[error("{reason}")]
+    InvalidAccount { reason: String },
     /// A rule about permissions is invalid.
     #[error("the rule '{rule}' is invalid: {reason}")]
     InvalidRule { rule: String, reason: &'static str },

@@ -2,21 +2,27 @@
 
 use std::net::IpAddr;
 
-use highwater_types::access::{ANY, CLUSTER_NAME};
-use highwater_types::{AccessRule, FeatureLevel, ResourceKind};
+use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
+use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
 
 use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
+use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, of_prefix};
 use crate::record::MetadataRecord;
+use crate::user::User;
 
 /// The longest name in a rule, in bytes.
 const NAME_BYTES_MAX: usize = 256;
 
 pub(super) fn add(image: &MetadataImage, rules: &[AccessRule], context: &Context) -> Result<Decision, CommandError> {
     context.require(image, FeatureLevel::THREE, "an ACL rule")?;
-    for rule in rules {
+    let new: Vec<_> = rules.iter().filter(|rule| !image.rules().contains(rule)).collect();
+    for rule in &new {
+        if rule.is_denied && is_about_known_name(rule) {
+            context.require(image, FeatureLevel::PERMISSIONS, "a denial of a name that no topic can have")?;
+        }
         if prefix_in_default_vhost(rule).is_some() {
             context.require(image, FeatureLevel::SEVENTEEN, "a rule about the virtual host '/'")?;
         }
@@ -24,7 +30,6 @@ pub(super) fn add(image: &MetadataImage, rules: &[AccessRule], context: &Context
             return Err(CommandError::InvalidRule { rule: rule.to_string(), reason });
         }
     }
-    let new: Vec<_> = rules.iter().filter(|rule| !image.rules().contains(rule)).collect();
     if image.rules().len() + new.len() > RULES_MAX {
         return Err(CommandError::TooManyRules);
     }
@@ -41,11 +46,37 @@ pub(crate) fn invalid(rule: &AccessRule) -> Option<&'static str> {
     let is_text = |text: &str| !text.is_empty() && text.len() <= NAME_BYTES_MAX && !text.contains(char::is_control);
     match rule.resource {
         _ if !is_text(&rule.user) => Some("user name must be between 1 and 256 characters long"),
+        _ if rule.name.contains(char::is_control) => {
+            Some("write a control character in a name as in a URL, such as %0A")
+        }
         _ if !is_text(&rule.name) => Some("resource name must be between 1 and 256 characters long"),
         _ if rule.host != ANY && rule.host.parse::<IpAddr>().is_err() => Some("host must be '*' or an IP address"),
         ResourceKind::Cluster if rule.name != CLUSTER_NAME || rule.is_prefix => {
             Some("the name of the cluster resource must be 'kafka-cluster'")
         }
-        _ => None,
+        _ => never_matches(rule),
     }
+}
+
+fn never_matches(rule: &AccessRule) -> Option<&'static str> {
+    if rule.operation != Operation::All && !rule.resource.operations().contains(&rule.operation) {
+        return Some("this kind of resource does not have that operation");
+    }
+    if rule.resource == ResourceKind::Topic && rule.name.contains(ANY) && (rule.name != ANY || rule.is_prefix) {
+        return Some("'*' is a wildcard only at the end of a name; write a '*' that is part of the name as %2A");
+    }
+    if rule.user.strip_prefix(ROLE_PREFIX).and_then(User::invalid_name).is_some() {
+        return Some("no role can have this name");
+    }
+    if rule.host.parse().is_ok_and(|host: IpAddr| host != host.to_canonical() || host.is_unspecified()) {
+        return Some("no client has this address; write an IPv4 address in its own form, and '*' for all");
+    }
+    None
+}
+
+/// Returns whether a node below feature level 22 would pass over a rule.
+fn is_about_known_name(rule: &AccessRule) -> bool {
+    let name = prefix_in_default_vhost(rule).unwrap_or(&rule.name);
+    let name = name.trim_end_matches(OF_EXCHANGE).trim_end_matches(OF_CHANNEL);
+    rule.resource == ResourceKind::Topic && name != ANY && of_prefix(name) != name
 }

@@ -14,7 +14,7 @@ use highwater_routing::topology::{
     Binding, Change, Destination, Home, QUEUE_GROUP, Queue, QueueId, QueueKind, Request, SNS_VHOST, TopicOptions,
     Topology,
 };
-use highwater_types::{NodeId, TopicName, limits};
+use highwater_types::{FeatureLevel, NodeId, TopicName, limits};
 
 use super::{subscriptions, topics};
 use crate::{
@@ -30,6 +30,12 @@ const STREAM_SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
 pub(super) fn decide(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, CommandError> {
     let (level, what) = request.needed_level();
     context.require(image, level, what)?;
+    if let Request::SetPolicy { policy, .. } = request
+        && image.feature_level() < FeatureLevel::PERMISSIONS
+        && policy.has_newer_pattern()
+    {
+        context.require(image, FeatureLevel::PERMISSIONS, "this pattern of a policy")?;
+    }
     let refused = |refusal| Decision { records: Vec::new(), reply: Reply::Refused(refusal) };
     Ok(carry_out(image, request, context).unwrap_or_else(refused))
 }

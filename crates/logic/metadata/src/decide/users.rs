@@ -47,7 +47,7 @@ pub(super) fn set(
     let mut records = Vec::from_iter(first_secret(image, node_secret));
     let mut user = user.clone();
     if let Some(known) = image.user(&name) {
-        (user.is_admin, user.roles) = (known.is_admin, known.roles.clone());
+        user = User { is_admin: known.is_admin, roles: known.roles.clone(), limits: known.limits.clone(), ..user };
     }
     // Somebody must be able to manage the users and rules.
     user.is_admin |= matches!(mode, SetUserMode::Create | SetUserMode::First) && !image.has_admin();

@@ -37,6 +37,7 @@ struct Snapshot {
     node_secret: Bytes,
     shared_bucket: Option<Arc<crate::SharedBucket>>,
     rules: Vec<AccessRule>,
+    permissions: Vec<crate::Permission>,
     access_keys: Vec<AccessKey>,
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
@@ -54,7 +55,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
-        group_creators = 26, signing_key = 27, mirrors = 28,
+        group_creators = 26, signing_key = 27, mirrors = 28, permissions = 29,
     }
 }
 
@@ -85,6 +86,7 @@ impl MetadataImage {
             node_secret: self.node_secret.clone(),
             shared_bucket: self.shared_bucket.clone(),
             rules: self.rules().iter().cloned().collect(),
+            permissions: self.permissions.iter().cloned().collect(),
             access_keys: self.access_keys().cloned().collect(),
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
@@ -142,6 +144,7 @@ impl MetadataImage {
         }
         snapshot.topology.iter().for_each(|change| image.topology.apply(change));
         snapshot.sqs_queues.iter().for_each(|queue| image.set_sqs_queue(queue));
+        snapshot.permissions.iter().for_each(|permission| image.permissions.set(permission));
         Ok(image)
     }
 }

@@ -39,6 +39,8 @@ impl Mirror {
             MetadataRecord::UserSet(user) => Some(&user.name),
             MetadataRecord::UserRemoved { name } => Some(name),
             MetadataRecord::RuleAdded(rule) | MetadataRecord::RuleRemoved(rule) => Some(&rule.user),
+            MetadataRecord::PermissionSet(permission) => Some(&permission.scope.user),
+            MetadataRecord::PermissionRemoved(scope) => Some(&scope.user),
             MetadataRecord::TokenSet(token) => Some(&token.user),
             MetadataRecord::TokenRemoved { digest } => image.token(digest).map(|token| &token.user),
             MetadataRecord::AccessKeySet(key) => Some(&key.user),
@@ -76,6 +78,7 @@ impl Mirror {
         records.extend(image.signing_key().cloned().map(MetadataRecord::SigningKeySet));
         records.extend(image.sqs_queues().cloned().map(MetadataRecord::SqsQueueSet));
         records.extend(image.topology().to_changes().into_iter().map(MetadataRecord::Topology));
+        records.extend(image.permissions().iter().cloned().map(MetadataRecord::PermissionSet));
         records.extend(image.webhooks().cloned().map(MetadataRecord::WebhookSet));
         records.retain(|record| self.is_definition(image, record));
         records
@@ -122,6 +125,7 @@ pub(crate) fn inverse(record: &MetadataRecord) -> Option<MetadataRecord> {
     Some(match record.clone() {
         MetadataRecord::UserSet(user) => MetadataRecord::UserRemoved { name: user.name },
         MetadataRecord::RuleAdded(rule) => MetadataRecord::RuleRemoved(rule),
+        MetadataRecord::PermissionSet(permission) => MetadataRecord::PermissionRemoved(permission.scope),
         MetadataRecord::TokenSet(token) => MetadataRecord::TokenRemoved { digest: token.digest },
         MetadataRecord::AccessKeySet(key) => MetadataRecord::AccessKeyRemoved { id: key.id },
         MetadataRecord::QuotaSet(quota) => MetadataRecord::QuotaSet(Quota { limits: Default::default(), ..quota }),

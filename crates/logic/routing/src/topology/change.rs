@@ -128,7 +128,8 @@ impl fmt::Display for Change {
                 write!(f, "policy-deleted vhost={vhost:?} name={name:?} is_operator={is_operator}")
             }
             Self::VhostConfigured { name, settings } => {
-                write!(f, "vhost-configured name={name:?} default_queue_type={}", settings.default_kind.name())
+                write!(f, "vhost-configured name={name:?} default_queue_type={}", settings.default_kind.name())?;
+                settings.limits.iter().try_for_each(|(limit, value)| write!(f, " {}={value}", limit.name()))
             }
         }
     }

@@ -32,6 +32,9 @@ const ARGUMENTS_MEMORY_FACTOR: usize = 4;
 pub const EXTRA_KEYS_MAX: usize = 1_000;
 /// The most policies of a cluster. Each new queue is compared with all those of its virtual host.
 pub const POLICIES_MAX: usize = 2_000;
+/// The most memory of their compiled patterns, and the share of one virtual host.
+pub const PATTERNS_BYTES_MAX: usize = 16 << 20;
+pub const VHOST_PATTERNS_BYTES_MAX: usize = 2 << 20;
 /// The longest pattern of a policy, and the longest description or list of tags of a virtual host, in bytes.
 pub const TEXT_BYTES_MAX: usize = 4 << 10;
 

@@ -6,23 +6,20 @@
 //! Invariant: a pattern that was accepted once keeps its meaning, because stored policies are compiled again at each start.
 
 mod keys;
+mod pattern;
 
 use std::sync::Arc;
 
-use fancy_regex::{Regex, RegexBuilder};
 use highwater_types::{codes, message};
 
 pub use self::keys::is_policy_key;
+use self::pattern::Stored;
 use super::arguments::{Arguments, TopicOptions};
 use super::exchange::ALTERNATE;
 use super::limits::{self, POLICIES_MAX, TEXT_BYTES_MAX, check_room, check_size};
 use super::{Change, Exchange, Map, Queue, QueueKind, Topology, failed};
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
-
-/// A name that takes more steps than this does not match.
-const BACKTRACK_STEPS_MAX: usize = 100_000;
-const COMPILED_BYTES_MAX: usize = 1 << 20;
 
 /// The things that a policy is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,9 +101,8 @@ impl Policy {
         dead.into_iter().chain(by_key).chain(text(ALTERNATE).map(|exchange| (exchange, None)))
     }
 
-    fn compile(&self) -> Result<Regex, fancy_regex::Error> {
-        let mut builder = RegexBuilder::new(&self.pattern);
-        builder.backtrack_limit(BACKTRACK_STEPS_MAX).delegate_size_limit(COMPILED_BYTES_MAX).build()
+    fn invalid(&self, why: &str) -> Refusal {
+        failed(format!("Validation failed for policy '{}': {why}", self.name))
     }
 
     fn check(&self) -> Result<(), Refusal> {
@@ -115,9 +111,7 @@ impl Policy {
         }
         limits::check_name("name of the policy", &self.name)?;
         check_size("pattern", self.pattern.len(), TEXT_BYTES_MAX)?;
-        let invalid = |why: String| failed(format!("Validation failed for policy '{}': {why}", self.name));
-        self.compile().map_err(|error| invalid(format!("the pattern is no valid regular expression: {error}")))?;
-        keys::check(&self.definition, self.is_operator).map_err(invalid)
+        keys::check(&self.definition, self.is_operator).map_err(|why| self.invalid(&why))
     }
 }
 
@@ -125,8 +119,7 @@ impl Policy {
 #[derive(Debug)]
 pub(super) struct Compiled {
     policy: Arc<Policy>,
-    /// `None` for a pattern that only a later release can read, which matches nothing.
-    pattern: Option<Regex>,
+    pattern: Stored,
 }
 
 impl PartialEq for Compiled {
@@ -141,7 +134,7 @@ impl Compiled {
     /// As in RabbitMQ, a policy passes over a queue whose kind lacks one of its settings.
     pub(super) fn matches(&self, name: &str, kind: Option<QueueKind>) -> bool {
         self.policy.apply_to.covers(kind)
-            && self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(name).unwrap_or(false))
+            && self.pattern.is_match(name)
             && kind.is_none_or(|kind| keys::fit(&self.policy.definition, kind))
     }
 }
@@ -169,7 +162,8 @@ impl Policies {
     /// Sets or removes a policy. Returns the old and the new one, which tell what may have changed.
     pub(super) fn replace(&mut self, is_operator: bool, name: &str, policy: Option<&Policy>) -> Vec<Arc<Compiled>> {
         let key = (is_operator, name.to_owned());
-        let new = policy.map(|it| Arc::new(Compiled { pattern: it.compile().ok(), policy: Arc::new(it.clone()) }));
+        let new =
+            policy.map(|it| Arc::new(Compiled { pattern: Stored::new(&it.pattern), policy: Arc::new(it.clone()) }));
         let old = self.0.get(&key).cloned();
         match new.clone() {
             Some(new) => self.0.insert_mut(key, new),
@@ -244,6 +238,7 @@ impl Topology {
     pub(super) fn set_policy(&self, vhost: &str, policy: &Policy) -> Result<Option<Change>, Refusal> {
         self.vhost(vhost)?;
         policy.check()?;
+        self.check_pattern(vhost, policy)?;
         match self.policy(vhost, policy.is_operator, &policy.name) {
             Some(current) if **current == *policy => return Ok(None),
             Some(_) => {}

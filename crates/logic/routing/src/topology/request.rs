@@ -211,6 +211,7 @@ impl Topology {
         if let Some(current) = self.vhost(&queue.vhost)?.queue(&queue.name) {
             return current.check_equivalent(queue).map(|()| None);
         }
+        self.check_queue_limit(queue)?;
         self.check_room_for(Measure::Queues, &queue.creator)?;
         Ok(Some(Change::QueueDeclared(Arc::clone(queue))))
     }

@@ -58,6 +58,10 @@ impl Vhost {
         self.queues.values()
     }
 
+    pub(super) fn queue_count(&self) -> usize {
+        self.queues.size()
+    }
+
     pub(super) fn has_binding(&self, binding: &Binding) -> bool {
         self.source(&binding.source).is_some_and(|source| source.bindings.contains(binding))
     }

@@ -3,8 +3,9 @@
 use highwater_types::message;
 
 use super::limits::{TEXT_BYTES_MAX, check_size};
-use super::{Change, DeclareQueue, QueueKind, Topology};
+use super::{Change, DeclareQueue, Queue, QueueKind, Topology, failed};
 use crate::extensions::QUEUE_TYPE;
+use crate::limit::{Limit, Limits};
 use crate::refusal::Refusal;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,9 +14,11 @@ pub struct VhostSettings {
     pub tags: Vec<String>,
     /// The kind of a durable queue that is declared without `x-queue-type`.
     pub default_kind: QueueKind,
+    /// Needs feature level 22.
+    pub limits: Limits,
 }
 
-message! { VhostSettings { description = 1, tags = 2, default_kind = 3 } }
+message! { VhostSettings { description = 1, tags = 2, default_kind = 3, limits = 4 } }
 
 impl Topology {
     /// Returns the settings of a virtual host; the defaults if it does not exist.
@@ -45,7 +48,19 @@ impl Topology {
     pub(super) fn configure_vhost(&self, name: &str, settings: &VhostSettings) -> Result<Option<Change>, Refusal> {
         check_size("description", settings.description.len(), TEXT_BYTES_MAX)?;
         check_size("list of tags", settings.tags.iter().map(|tag| tag.len() + 1).sum(), TEXT_BYTES_MAX)?;
-        let change = || Change::VhostConfigured { name: name.to_owned(), settings: settings.clone() };
-        Ok((self.vhost(name)?.settings != *settings).then(change))
+        let current = &self.vhost(name)?.settings;
+        // Limits have a command of their own, which may have come in between.
+        let settings = VhostSettings { limits: current.limits.clone(), ..settings.clone() };
+        Ok((*current != settings).then(|| Change::VhostConfigured { name: name.to_owned(), settings }))
+    }
+
+    pub(super) fn check_queue_limit(&self, Queue { vhost, name, .. }: &Queue) -> Result<(), Refusal> {
+        let contents = self.vhost(vhost)?;
+        match contents.settings.limits.get(&Limit::Queues) {
+            Some(max) if contents.queue_count() as u64 >= *max => {
+                Err(failed(format!("cannot declare queue '{name}': queue limit in vhost '{vhost}' ({max}) is reached")))
+            }
+            _ => Ok(()),
+        }
     }
 }

@@ -199,6 +199,12 @@ pub struct ImportedDefinitions {
     pub existing: u64,
     /// The number of policies that were created or replaced.
     pub policies: u64,
+    /// The number of new users.
+    pub users: u64,
+    /// The number of permissions and topic permissions that were created or replaced.
+    pub permissions: u64,
+    /// The number of limits that were changed.
+    pub limits: u64,
     /// What cannot be carried over.
     pub skipped: Vec<SkippedDefinition>,
 }
@@ -230,7 +236,7 @@ wire_structs! {
     }
     AmqpConsumer => AmqpConsumer { channel, tag, queue, prefetch, needs_ack, exclusive, unacked }
     ImportDefinitionsResponse => ImportedDefinitions {
-        virtual_hosts, exchanges, queues, bindings, existing, policies, skipped
+        virtual_hosts, exchanges, queues, bindings, existing, policies, users, permissions, limits, skipped
     }
     SkippedDefinition => SkippedDefinition { what, advice }
 }

@@ -69,13 +69,13 @@ impl Page for Rules {
     const SECTION: Section = Section::Rules;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let rules = visit.client.list_rules(v1::ListRulesRequest {}).await?.rules;
+        let v1::ListRulesResponse { rules, permissions } = visit.client.list_rules(v1::ListRulesRequest {}).await?;
         let may_change = visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let list = List::<v1::AccessRule> {
             name: "Rules",
             columns: &[("Who", None), ("Effect", None), ("Operation", None), ("On", None), ("Action", None)],
             text: |rule| format!("{} {}", rule.user, rule.name),
-            when_empty: html! { "There are no rules. Users other than administrators may do nothing until a rule allows it." },
+            when_empty: html! { "There are no rules. Users other than administrators may do nothing until a rule or a permission allows it." },
         };
         let body = html! {
             @if may_change {
@@ -91,8 +91,28 @@ impl Page for Rules {
                 }))
             }
             (list.show(visit, rules, |rule| rule_row(visit, rule, may_change)))
+            @if !permissions.is_empty() { (patterns(visit, permissions)) }
         };
         Ok(View::new("Permissions", body))
+    }
+}
+
+fn patterns(visit: &Visit, permissions: Vec<v1::PermissionPattern>) -> Markup {
+    let list = List::<v1::PermissionPattern> {
+        name: "Permissions in virtual hosts",
+        columns: &[("Who", None), ("Virtual host", None), ("Operation", None), ("On", None)],
+        text: |it| format!("{} {} {}", it.user, it.vhost, it.pattern),
+        when_empty: html! {},
+    };
+    html! {
+        h2 { (list.name) }
+        p { "These are changed through RabbitMQ's management API." }
+        (list.show(visit, permissions, |it| html! {
+            td { (it.user) }
+            td { (it.vhost) }
+            td.whole { (it.operation) }
+            td { @if let Some(exchange) = &it.exchange { "in exchange " (exchange) ", only the keys " } code { (it.pattern) } }
+        }))
     }
 }
 

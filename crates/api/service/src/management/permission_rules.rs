@@ -1,0 +1,155 @@
+//! RabbitMQ's permissions as rules about topics, which is how they are stored below feature level 22. Such rules stay in
+//! force until their permission is set again.
+//!
+//! Nothing is stored beside the rules. They are recognized by their form, so other rules of the user are neither shown nor
+//! changed: a prefix within the virtual host, or a name that is allowed both as a queue and as an exchange.
+
+use std::collections::BTreeSet;
+
+use highwater_metadata::access::entry_rule;
+use highwater_metadata::queue_names::{self, DEFAULT_EXCHANGE, OF_EXCHANGE};
+use highwater_metadata::{MetadataImage, Permission, Scope, User};
+use highwater_routing::name_pattern::{Names, names_of, pattern_of};
+use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
+use highwater_types::Operation::{self, AlterConfigs, Create, Delete, Read, Write};
+use highwater_types::access::ANY;
+use highwater_types::{AccessRule, ResourceKind};
+
+use super::printable;
+use crate::{ApiError, Result};
+
+/// The operations that `configure`, `write` and `read` stand for.
+const OPERATIONS: [&[Operation]; 3] = [&[Create, Delete, AlterConfigs], &[Write], &[Read]];
+
+/// A permission, and the rules that it consists of.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) permission: Permission,
+    pub(super) rules: BTreeSet<AccessRule>,
+}
+
+fn rule(user: &str, operation: Operation, name: String, is_prefix: bool) -> AccessRule {
+    AccessRule { name, is_prefix, ..AccessRule::allow(user, operation, ResourceKind::Topic, "") }
+}
+
+fn entry(scope: &Scope) -> AccessRule {
+    entry_rule(&scope.user, &queue_names::of_vhost(&scope.vhost))
+}
+
+pub(super) fn rules_for(permission: &Permission) -> Result<BTreeSet<AccessRule>> {
+    let scope = &permission.scope;
+    let mut rules = BTreeSet::from([entry(scope)]);
+    for (operations, (kind, pattern)) in OPERATIONS.into_iter().zip(permission.patterns()) {
+        let refused = || {
+            ApiError::invalid(printable(&format!(
+                "the {kind} permission '{pattern}' needs feature level 22; upgrade all nodes"
+            )))
+        };
+        for names in &names_of(pattern).ok_or_else(refused)? {
+            for name in in_rules(&scope.vhost, names, operations).ok_or_else(refused)? {
+                rules.extend(operations.iter().map(|it| rule(&scope.user, *it, name.clone(), names.is_prefix)));
+            }
+        }
+    }
+    Ok(rules)
+}
+
+fn in_rules(vhost: &str, Names { text, is_prefix }: &Names, operations: &[Operation]) -> Option<Vec<String>> {
+    match is_prefix {
+        true if queue_names::of_prefix(text) != *text => None,
+        true => Some(vec![queue_names::whole_vhost(vhost) + text]),
+        false if text == DEFAULT_EXCHANGE && operations.contains(&Write) => None,
+        false => Some(vec![queue_names::of_queue(vhost, text), queue_names::of_exchange(vhost, text)]),
+    }
+}
+
+/// Returns what some rules of a user amount to.
+fn read_back(scope: &Scope, all: &BTreeSet<AccessRule>) -> Option<Stored> {
+    let mut rules = BTreeSet::from([all.get(&entry(scope))?.clone()]);
+    let [configure, write, read] = OPERATIONS.map(|operations| {
+        let mut names = BTreeSet::new();
+        for rule in all.iter().filter(|rule| operations.contains(&rule.operation)) {
+            if let Some(text) = name_within(&scope.vhost, rule, all) {
+                rules.insert(rule.clone());
+                names.insert(Names { text: text.to_owned(), is_prefix: rule.is_prefix });
+            }
+        }
+        pattern_of(&names)
+    });
+    Some(Stored { permission: Permission { scope: scope.clone(), configure, write, read }, rules })
+}
+
+/// Returns the name or the prefix of a rule within a virtual host, if the rule has the form of a permission.
+fn name_within<'a>(vhost: &str, rule: &'a AccessRule, all: &BTreeSet<AccessRule>) -> Option<&'a str> {
+    if rule.is_prefix {
+        return rule.name.strip_prefix(&queue_names::whole_vhost(vhost));
+    }
+    let queue = rule.name.strip_suffix(OF_EXCHANGE).unwrap_or(&rule.name);
+    let has = |name: String| all.contains(&AccessRule { name, ..rule.clone() });
+    let name = queue.strip_prefix(&queue_names::of_vhost(vhost))?;
+    let is_of_other_vhost =
+        vhost == DEFAULT_VHOST && name.starts_with(RESERVED_PREFIX) && !queue_names::is_of_default_vhost(name, false);
+    (!is_of_other_vhost && has(queue.to_owned()) && has(format!("{queue}{OF_EXCHANGE}"))).then_some(name)
+}
+
+/// Returns the rules of a user that may be part of permissions.
+fn candidates(image: &MetadataImage, user: &str) -> BTreeSet<AccessRule> {
+    let fits = |rule: &&AccessRule| rule.resource == ResourceKind::Topic && rule.host == ANY && !rule.is_denied;
+    image.rules_of(user.to_owned()).filter(fits).cloned().collect()
+}
+
+pub(super) fn stored_in(image: &MetadataImage, scope: &Scope) -> Option<Stored> {
+    if scope.exchange.is_some() { None } else { read_back(scope, &candidates(image, &scope.user)) }
+}
+
+pub(super) fn stored_of(image: &MetadataImage, user: &str) -> Vec<Stored> {
+    let all = candidates(image, user);
+    if all.is_empty() {
+        return Vec::new();
+    }
+    let scope = |vhost: &str| Scope { user: user.to_owned(), vhost: vhost.to_owned(), exchange: None };
+    image.topology().vhosts().filter_map(|vhost| read_back(&scope(vhost), &all)).collect()
+}
+
+/// Returns whether a user has permissions in either form, and neither a role nor another rule that allows something.
+pub(super) fn has_only_permissions(image: &MetadataImage, user: &User) -> bool {
+    let stored: BTreeSet<_> = stored_of(image, &user.name).into_iter().flat_map(|it| it.rules).collect();
+    (!stored.is_empty() || image.permissions().has_user(&user.name))
+        && user.roles.len() == user.tags().count()
+        && image.rules_of(user.name.clone()).all(|rule| rule.is_denied || stored.contains(rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn permissions(vhost: &str, patterns: [&str; 3]) -> Permission {
+        let [configure, write, read] = patterns.map(str::to_owned);
+        Permission { scope: Scope { user: "anna".into(), vhost: vhost.into(), exchange: None }, configure, write, read }
+    }
+
+    #[test]
+    fn permissions_are_read_back_from_their_rules_and_leave_other_rules_alone() {
+        let patterns = [[".*", ".*", ".*"], ["", r"^amq\.gen.*|^orders$", r"^amq\.topic$|^shop\..*"], ["", "", ""]];
+        for (default, shop) in patterns.into_iter().flat_map(|one| patterns.map(|other| (one, other))) {
+            let (default, shop) = (permissions("/", default), permissions("shop", shop));
+            let mut all: BTreeSet<_> =
+                rules_for(&default).unwrap().into_iter().chain(rules_for(&shop).unwrap()).collect();
+            all.extend(
+                ["events", "logs.*", "*"].map(|name| AccessRule::allow("anna", Read, ResourceKind::Topic, name)),
+            );
+            for expected in [default, shop] {
+                let rules = rules_for(&expected).unwrap();
+                assert_eq!(read_back(&expected.scope, &all), Some(Stored { permission: expected, rules }));
+            }
+        }
+    }
+
+    #[test]
+    fn an_expression_that_no_rule_can_express_is_refused_by_name() {
+        for pattern in ["orders", r".*\.dead$", "^(?!admin).*", "^a b.*", r"^amq\.default$", "("] {
+            let error = rules_for(&permissions("/", ["", pattern, ""])).unwrap_err().message;
+            assert!(error.contains(&format!("write permission '{pattern}'")), "{error}");
+        }
+    }
+}

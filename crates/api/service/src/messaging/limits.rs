@@ -1,0 +1,104 @@
+//! The limits of users and virtual hosts on connections and channels.
+//!
+//! A new one is listed on its node first, and then counted with those of the other nodes, so two nodes cannot both give away
+//! the last place. A node that does not answer counts as empty, because its clients are about to come here.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join_all};
+use highwater_routing::limit::Limit;
+use highwater_routing::misuse::Misuse;
+use highwater_types::{message, wire};
+
+use super::{Connection, locked};
+use crate::forward::Effect;
+use crate::{ApiError, Service};
+
+/// The first byte of the call between nodes. It needs feature level 22, as does every limit.
+pub(crate) const COUNT_FORMAT: u8 = 0x48;
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+struct Question {
+    user: Option<String>,
+    vhost: String,
+}
+
+message! { Question { user = 1, vhost = 2 } }
+
+#[derive(Default)]
+struct Counts {
+    user_connections: u64,
+    user_channels: u64,
+    vhost_connections: u64,
+}
+
+message! { Counts { user_connections = 1, user_channels = 2, vhost_connections = 3 } }
+
+impl Connection {
+    /// Fails if this connection, or its newest channel, is beyond a limit of that kind.
+    pub fn check_limit(&self, limit: Limit) -> BoxFuture<'_, super::Result<()>> {
+        Box::pin(async move {
+            let service = &self.virtual_host().service;
+            let vhost = self.virtual_host().name();
+            let name = service.login().name();
+            let of_user = name.and_then(|name| service.router.image().user(name)?.limits.get(&limit).copied());
+            let of_vhost = self.virtual_host().settings().limits.get(&limit).copied();
+            if of_user.is_none() && of_vhost.is_none() {
+                return Ok(());
+            }
+            let counts =
+                service.count_everywhere(Question { user: name.map(str::to_owned), vhost: vhost.to_owned() }).await;
+            let user = name.or(self.claimed_user()).unwrap_or_default();
+            let misuse = match (limit, of_user, of_vhost) {
+                (Limit::Channels, Some(max), _) if counts.user_channels > max => Misuse::UserChannels { user, max },
+                (Limit::Connections, Some(max), _) if counts.user_connections > max => {
+                    Misuse::UserConnections { user, max }
+                }
+                (Limit::Connections, _, Some(max)) if counts.vhost_connections > max => {
+                    Misuse::VhostConnections { vhost, user, max }
+                }
+                _ => return Ok(()),
+            };
+            Err(misuse.into())
+        })
+    }
+}
+
+impl Service {
+    async fn count_everywhere(&self, question: Question) -> Counts {
+        let mut sum = self.count_here(&question);
+        let call = wire::encode(COUNT_FORMAT, &question);
+        let mut others: Vec<_> = self.router.image().nodes().map(|it| it.node).collect();
+        others.retain(|node| *node != self.router.node() && self.peers.is_connected(*node));
+        let calls = Vec::from_iter(
+            others.into_iter().map(|it| self.ask_at(it, call.clone(), Effect::None, Some(CALL_TIMEOUT))),
+        );
+        for answer in join_all(calls).await.into_iter().flatten() {
+            let counts: Counts = wire::decode(COUNT_FORMAT, &answer).unwrap_or_default();
+            sum.user_connections += counts.user_connections;
+            sum.user_channels += counts.user_channels;
+            sum.vhost_connections += counts.vhost_connections;
+        }
+        sum
+    }
+
+    pub(crate) fn answer_count(&self, call: &[u8]) -> crate::Result<Bytes> {
+        let invalid =
+            |error| ApiError::invalid(format!("cannot decode another node's question about connections: {error}"));
+        let question = wire::decode(COUNT_FORMAT, call).map_err(invalid)?;
+        Ok(wire::encode(COUNT_FORMAT, &self.count_here(&question)))
+    }
+
+    fn count_here(&self, Question { user, vhost }: &Question) -> Counts {
+        let mut counts = Counts::default();
+        for connection in locked(&self.messaging.connections.open).values() {
+            counts.vhost_connections += u64::from(*connection.vhost == **vhost);
+            if connection.user == *user {
+                counts.user_connections += 1;
+                counts.user_channels += connection.channels.len() as u64;
+            }
+        }
+        counts
+    }
+}

@@ -1,0 +1,71 @@
+//! What RabbitMQ's permissions and tags allow.
+
+use highwater_routing::topology::DEFAULT_VHOST;
+use highwater_types::Operation::{AlterConfigs, Create, Delete, Describe, DescribeConfigs};
+use highwater_types::{AccessRule, ResourceKind};
+
+use super::names::OtherNames;
+use super::{Access, Thing};
+use crate::image::MetadataImage;
+use crate::queue_names::{self, DEFAULT_EXCHANGE, OF_CHANNEL, OF_EXCHANGE, is_of_default_vhost};
+use crate::user::POLICYMAKER;
+
+/// Returns the rule that marks a permission which is stored as rules, as below feature level 22. It lets the user open the
+/// virtual host with this prefix.
+pub fn entry_rule(user: &str, prefix: &str) -> AccessRule {
+    let name = if prefix.is_empty() { &queue_names::of_vhost("") } else { prefix };
+    AccessRule::allow(user, Describe, ResourceKind::Topic, name)
+}
+
+/// Returns the prefix of the one virtual host that an access is about.
+fn vhost_prefix<'a>(access: &'a Access<'_>) -> Option<&'a str> {
+    if is_of_default_vhost(&access.name, access.is_prefix) {
+        return Some("");
+    }
+    access.name.strip_suffix(after_vhost(&access.name)?)
+}
+
+fn after_vhost(name: &str) -> Option<&str> {
+    Some(queue_names::split_vhost(name)?.1)
+}
+
+impl MetadataImage {
+    pub(super) fn permission_allows(&self, user: &str, access: &Access<'_>, names: &OtherNames<'_>) -> bool {
+        let Some(prefix) = vhost_prefix(access) else { return false };
+        let Some(permission) = self.permissions().at(user, prefix) else { return false };
+        let name = match names.known.as_deref() {
+            None if access.is_prefix && access.name == DEFAULT_VHOST => "",
+            known => known.unwrap_or(&access.name),
+        };
+        let name = if prefix.is_empty() { name } else { after_vhost(name).unwrap_or(name) };
+        permission.of(access.operation).iter().any(|expression| match access.thing {
+            Thing::Vhost => true,
+            Thing::Policies => false,
+            Thing::QueueByDefaultExchange if expression.matches(DEFAULT_EXCHANGE) => true,
+            _ if access.is_prefix => expression.matches_all_with(name),
+            // A permission for the one queue `news` is none for the channel.
+            Thing::Channel => expression.matches_all_with(name.strip_suffix(OF_CHANNEL).unwrap_or(name)),
+            Thing::Exchange => expression.matches(name.strip_suffix(OF_EXCHANGE).unwrap_or(name)),
+            Thing::Plain | Thing::Queue | Thing::QueueByDefaultExchange => !name.is_empty() && expression.matches(name),
+        })
+    }
+
+    /// A tag counts in each virtual host for which its user has a permission, whatever the expressions are.
+    pub(super) fn tag_allows(&self, name: &str, access: &Access<'_>) -> bool {
+        let is_tagged = self.user(name).is_some_and(|user| match (access.thing, access.operation) {
+            (Thing::Policies, AlterConfigs) => user.tags().any(|tag| tag == POLICYMAKER),
+            (Thing::Policies, DescribeConfigs) | (Thing::Queue | Thing::Exchange, Describe) => user.is_manager(),
+            _ => false,
+        });
+        let has_permission =
+            |prefix| self.permissions().at(name, prefix).is_some() || self.rules().contains(&entry_rule(name, prefix));
+        is_tagged && vhost_prefix(access).is_some_and(has_permission)
+    }
+
+    /// Returns whether a rule is one of those that stand for `configure` in a permission.
+    pub(super) fn stands_for_configure(&self, rule: &AccessRule) -> bool {
+        let has = |operation| self.rules().contains(&AccessRule { operation, ..rule.clone() });
+        let entry = entry_rule(&rule.user, rule.name.trim_start_matches(DEFAULT_VHOST));
+        rule.is_prefix && rule.operation == AlterConfigs && has(Create) && has(Delete) && self.rules().contains(&entry)
+    }
+}
