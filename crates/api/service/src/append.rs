@@ -89,6 +89,7 @@ impl LocalReplica {
     ) -> Result<PendingAppend, ApiError> {
         let mut span = service.tracer().publish(self.topic.name.as_str(), self.partition, Some(&batch));
         let queued = async {
+            service.check_not_audit(&self.topic.name)?;
             let batch = service.intake.check(batch, self.message_bytes_max(), service.holder()).await?;
             service.check_batch_headers(&self.topic, &batch).await?;
             self.append_checked(service, batch, None, options).await

@@ -1,9 +1,11 @@
 //! The audit: who changed something and how that ended, or who was refused, as records of a topic.
 //!
-//! Owns: the records, which are JSON, and the task that stores them.
+//! Owns: the records, which are JSON, and the task that stores them. `guard` keeps clients from changing them.
 //!
 //! Never: delays a client, or lets one event hold back the others. Events that come faster than they may be stored, or that
 //! the topic refuses for their size, are counted, and the next record has their number.
+
+mod guard;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,6 +38,7 @@ pub(crate) struct Audit(Option<Arc<Sender>>);
 struct Sender {
     events: mpsc::Sender<(Event, BytePermit)>,
     skipped: AtomicU64,
+    topic: String,
 }
 
 /// The events that are not stored yet.
@@ -43,7 +46,6 @@ struct Sender {
 pub(crate) struct AuditTrail {
     events: mpsc::Receiver<(Event, BytePermit)>,
     sender: Arc<Sender>,
-    topic: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -86,8 +88,13 @@ impl Audit {
     /// Creates the audit that a topic records, and the events to store.
     pub(crate) fn new(topic: String, waiting_max: usize) -> (Self, AuditTrail) {
         let (events, receiver) = mpsc::channel(waiting_max);
-        let sender = Arc::new(Sender { events, skipped: AtomicU64::new(0) });
-        (Self(Some(Arc::clone(&sender))), AuditTrail { events: receiver, sender, topic })
+        let sender = Arc::new(Sender { events, skipped: AtomicU64::new(0), topic });
+        (Self(Some(Arc::clone(&sender))), AuditTrail { events: receiver, sender })
+    }
+
+    /// Returns the name of its topic, unless the audit is off.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        self.0.as_ref().map(|sender| sender.topic.as_str())
     }
 }
 
@@ -216,13 +223,13 @@ impl Service {
     }
 
     async fn store_all(&self, trail: AuditTrail) {
-        let AuditTrail { mut events, sender, topic } = trail;
+        let AuditTrail { mut events, sender } = trail;
         'events: while let Some((mut event, _place)) = events.recv().await {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
             let mut backoff = BACKOFF;
-            while let Err(error) = self.store(&topic, &event, &value).await {
-                self.note_audit_failure(&topic, &error);
+            while let Err(error) = self.store(&sender.topic, &event, &value).await {
+                self.note_audit_failure(&sender.topic, &error);
                 if error.code == ErrorCode::BatchTooLarge {
                     sender.skipped.fetch_add(1 + event.skipped.unwrap_or(0), Ordering::Relaxed);
                     tokio::time::sleep(PAUSE).await;

@@ -49,8 +49,6 @@ pub(crate) struct Mirrors {
     /// Set when the fronts start.
     pub(crate) dialer: OnceLock<Arc<dyn Dialer>>,
     boards: Mutex<BTreeMap<String, Arc<Mutex<Board>>>>,
-    /// This cluster writes to it, so no mirror may take its name.
-    audit_topic: Option<String>,
 }
 
 /// What the tasks of one mirror share on a node.
@@ -64,10 +62,6 @@ struct Board {
 }
 
 impl Mirrors {
-    pub(crate) fn new(audit_topic: Option<String>) -> Self {
-        Self { audit_topic, ..Self::default() }
-    }
-
     fn board(&self, name: &str) -> Arc<Mutex<Board>> {
         Arc::clone(locked(&self.boards).entry(name.to_owned()).or_default())
     }

@@ -32,7 +32,7 @@ use crate::login::{Login, Proof, withdrawn};
 impl Service {
     /// Returns whether the client may do something.
     pub(crate) fn may(&self, access: &Access<'_>) -> bool {
-        self.may_in(&self.router.image(), access)
+        self.may_in(&self.router.image(), access) && self.tampering(access).is_none()
     }
 
     fn may_in(&self, image: &MetadataImage, access: &Access<'_>) -> bool {
@@ -45,9 +45,8 @@ impl Service {
 
     /// Returns those operations on a resource that the client may do.
     pub(crate) fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {
-        let image = self.router.image();
         let access = |operation| Access::new(operation, resource, name);
-        let may = |operation: &Operation| self.may_in(&image, &access(*operation));
+        let may = |operation: &Operation| self.may(&access(*operation));
         resource.operations().iter().copied().filter(may).collect()
     }
 
@@ -64,7 +63,7 @@ impl Service {
             return Err(self.lost_login());
         }
         if self.may_in(&image, access) {
-            return Ok(());
+            return self.check_tampering(action, access, about);
         }
         self.audit_refusal(action, access, about);
         Err(self.denied(access))

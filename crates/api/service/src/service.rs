@@ -132,7 +132,7 @@ impl Shared {
             traces: Traces::of_process(options.clock.clone()),
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),
-            mirrors: crate::mirrors::Mirrors::new(options.audit_topic),
+            mirrors: crate::mirrors::Mirrors::default(),
             appenders: Default::default(),
             subscriptions: Default::default(),
             clock: options.clock,

@@ -56,6 +56,7 @@ impl Service {
         let queues = self.queue_health(&described);
         let mirrors = if without.is_none() { self.as_node().mirror_health().await } else { Default::default() };
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
+        let audit = if without.is_none() { self.audit_problem(&image) } else { None };
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
             let links = described.node.as_ref().map(Links::of).unwrap_or_default();
@@ -93,7 +94,7 @@ impl Service {
             Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
         });
         Ok(v1::ClusterHealthResponse {
-            problems: found.chain(transactions).chain(queues.problems).chain(mirrors.problems).collect(),
+            problems: found.chain(audit).chain(transactions).chain(queues.problems).chain(mirrors.problems).collect(),
             notices: [queues.notices, mirrors.notices].concat(),
         })
     }

@@ -121,7 +121,7 @@ impl Service {
             plan.acls = source.rules().len() as u64;
         }
         let survey = Survey { link: &link, mirror, image: &image, layout: &layout, address: &address };
-        let (topics, omissions) = survey.topics(&mut KnownSettings::new(), self.mirrors.audit_topic.as_deref()).await?;
+        let (topics, omissions) = survey.topics(&mut KnownSettings::new(), self.audit.topic()).await?;
         let (rules, omitted_rules) = survey.rules().await?;
         plan.omissions = [omissions, omitted_rules].concat();
         let is_new = image.mirror(&mirror.name).is_none();

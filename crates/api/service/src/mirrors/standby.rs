@@ -74,7 +74,7 @@ impl Service {
     pub(crate) fn check_own_topic(&self, name: &str) -> Result<()> {
         let image = self.router.image();
         let exists = || TopicName::new(name).is_ok_and(|name| image.topic(&name).is_some());
-        if image.standby().is_none() || exists() || self.mirrors.audit_topic.as_deref() == Some(name) {
+        if image.standby().is_none() || exists() || self.audit.topic() == Some(name) {
             return Ok(());
         }
         let advice = "create it at the source, or run 'highwater mirror failover'";

@@ -47,6 +47,7 @@ impl Service {
         wants_originals: bool,
     ) -> BoxFuture<'a, Result<Reply>> {
         Box::pin(async move {
+            self.check_not_audit(&queue.name)?;
             for NewRecord { record, .. } in &mut new {
                 record.headers.extend(self.login().name().map(|user| record::header(SQS_SENDER, user.to_owned())));
             }

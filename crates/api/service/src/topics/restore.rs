@@ -26,6 +26,9 @@ impl Service {
     pub(crate) async fn restore_topic(&self, request: v1::RestoreTopicRequest) -> Result<v1::RestoreTopicResponse> {
         let v1::RestoreTopicRequest { name, id, new_name, skip_damaged } = request;
         let (new_name, name) = (check_name(new_name.as_ref().unwrap_or(&name))?, check_name(&name)?);
+        if new_name != name {
+            self.check_not_audit(&new_name)?;
+        }
         let is_meant = |Remains { topic, .. }: &Remains| {
             topic.name == name && id.as_ref().is_none_or(|id| *id == topic.id.to_string())
         };

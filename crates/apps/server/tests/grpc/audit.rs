@@ -1,13 +1,14 @@
-//! The audit tells changes apart, keeps no secrets, and goes on after events that it cannot store.
+//! The audit tells changes apart, keeps no secrets, cannot be forged, and goes on after events that it cannot store.
 
-use highwater_client::{Admin, Client, NewTopic};
+use highwater_client::{AccessRule, Admin, Client, NewTopic, Operation, ResourceKind};
 use highwater_proto::v1;
+use highwater_server::Server;
 use highwater_tests::http::Http;
 use highwater_tests::wait::until;
 use prost::Message;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::harness::Fixture;
+use super::harness::{Fixture, config};
 use super::raw::{call_as, ended, framed};
 use crate::users;
 
@@ -99,4 +100,54 @@ async fn no_event_holds_back_the_others_and_a_failure_is_reported() {
     let events = events_until_created(&fixture, "second").await;
     assert_eq!(events[events.len() - 1]["skipped"], 1);
     until("the problem is over", async || !is_reported().await).await;
+}
+
+fn http_of(fixture: &Fixture, user: &str) -> Http {
+    Http::new(fixture.server.address_of("http").unwrap()).as_user(user)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nobody_writes_the_audit_and_rules_about_topics_do_not_change_it() {
+    let (fixture, admin) = audited().await;
+    admin.create_user("app", "app").await.unwrap();
+    admin.add_rules(vec![AccessRule::allow("app", Operation::All, ResourceKind::Topic, "*")]).await.unwrap();
+    for user in ["app", "admin"] {
+        let refusal = http_of(&fixture, user).post("/v1/topics/audit/messages", "{}").await.is(403);
+        assert!(refusal.to_string().contains("only the cluster writes"), "{refusal}");
+    }
+    let app = http_of(&fixture, "app");
+    app.get("/v1/topics/audit/0/messages").await.is(200);
+    app.post("/v1/topics", json!({"name": "audit"})).await.is(403);
+    app.send("DELETE", "/v1/topics/audit", "").await.is(403);
+    let set = [("cleanup.policy".to_owned(), "compact".to_owned())].into();
+    let compact = v1::AlterTopicRequest { name: "audit".to_owned(), set, ..Default::default() };
+    ask(&fixture, "app", "AdminService/AlterTopic", compact).await;
+
+    let events = events_until_created(&fixture, "last").await;
+    let denied = events.iter().filter(|event| event["user"] == "app" && event["outcome"] == "denied");
+    let operations: Vec<_> = denied.map(|event| event["operation"].as_str().unwrap()).collect();
+    assert_eq!(operations, ["write", "create", "delete", "alter-configs"]);
+    assert!(http_of(&fixture, "admin").send("DELETE", "/v1/topics/audit", "").await.status < 300);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queue_that_is_older_than_the_audit_brings_no_messages_and_is_reported() {
+    const BINDINGS: &str = "/api/bindings/%2F/e/amq.fanout/q/audit";
+    let fixture = Fixture::empty(&[]).await;
+    let http = http_of(&fixture, "guest");
+    http.put("/api/queues/%2F/audit", json!({"durable": true})).await.is(201);
+    http.post(BINDINGS, "{}").await.is(201);
+    fixture.server.shutdown().await.unwrap();
+    let server = Server::start(config(&fixture.data, &[("auth.audit_topic", "audit")])).await.unwrap();
+    let fixture = Fixture::of(server, fixture.data).await;
+    let admin = users::create(fixture.server.address()).await;
+
+    let http = http_of(&fixture, "admin");
+    let message = json!({"properties": {}, "routing_key": "", "payload": "forged", "payload_encoding": "string"});
+    let refusal = http.post("/api/exchanges/%2F/amq.fanout/publish", message).await;
+    assert!(refusal.text.contains("Unable to publish"), "{}", refusal.text);
+    assert!(!http.get("/v1/topics/audit/0/messages").await.is(200).to_string().contains("forged"));
+    assert!(format!("{:?}", admin.cluster_health().await.unwrap()).contains("'audit' belongs to a queue"));
+    http.send("DELETE", &format!("{BINDINGS}/~"), "").await.is(204);
+    assert!(http.post(BINDINGS, "{}").await.text.contains("only the cluster writes"));
 }

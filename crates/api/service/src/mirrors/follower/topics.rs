@@ -24,7 +24,7 @@ impl Follower {
             self.source = Some(newer);
         }
         let gone = self.find_missing(service, survey).await;
-        let (topics, mut omissions) = survey.topics(&mut self.settings, service.mirrors.audit_topic.as_deref()).await?;
+        let (topics, mut omissions) = survey.topics(&mut self.settings, service.audit.topic()).await?;
         let mut result = gone;
         for topic in topics {
             let is_due = image.topic(&topic.name).map_or(mirror.phase.follows(), |here| {

@@ -257,6 +257,7 @@ impl Leader<'_> {
         is_move: bool,
         tells_originals: bool,
     ) -> Result<Reply> {
+        self.service.check_not_audit(&self.replica.topic.name)?;
         let (service, now) = (self.service, self.service.clock.now());
         let (mut batches, mut pending, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
         for (key, record) in records {
