@@ -142,6 +142,13 @@ def test_a_password_is_sent_and_never_shown(cluster, service, topic, endpoint):
     )
 
 
+def test_lists_have_only_the_server_of_an_endpoint(cluster, service, topic, endpoint):
+    service.subscribe(TopicArn=topic, Protocol="http", Endpoint=endpoint.url + "/hush?key=hush")
+    shown = cluster.command("exchange bindings") + cluster.command("webhook list")
+    assert "x-endpoint" in shown
+    assert "hush" not in shown
+
+
 def test_the_limits_and_the_permission_of_webhooks_apply(cluster, admin, service, topic, endpoint):
     for protocol, url, text in [
         ("http", "http://127.0.0.2:9/", "http.webhook_networks"),

@@ -13,7 +13,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("json", &[]),
     ("notation", &["types", "json"]),
     ("net", &["types"]),
-    ("oidc", &["types", "json", "net"]),
+    ("oidc", &["types", "notation", "json", "net"]),
     ("schemas", &["types", "json", "notation", "runtime", "net"]),
     ("storage", &["types"]),
     ("bucket", &["types", "net"]),

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use highwater_net::{HttpClient, HttpOptions, read_authorities};
+use highwater_notation::url::without_login_and_query;
 use highwater_types::text_file;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
@@ -112,10 +113,11 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri, String> {
         _ if location.split(['/', '?']).next().is_some_and(|first| first.contains(':')) => location.to_owned(),
         _ => format!("{scheme}://{server}{}/{location}", from.path().rsplit_once('/').unwrap_or_default().0),
     };
-    let uri: Uri = address.parse().map_err(|_| format!("it redirects to {location:?}, which is not a valid URL"))?;
+    let shown = without_login_and_query(&address);
+    let uri: Uri = address.parse().map_err(|_| format!("it redirects to {shown:?}, which is not a valid URL"))?;
     match is_secure_address(&address) && (scheme == "http" || uri.scheme_str() == Some("https")) {
         true => Ok(uri),
-        false => Err(format!("it redirects to {address}, which does not begin with https://")),
+        false => Err(format!("it redirects to {shown}, which does not begin with https://")),
     }
 }
 

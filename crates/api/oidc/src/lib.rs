@@ -12,6 +12,7 @@ mod signatures;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use highwater_notation::url::without_login_and_query;
 use highwater_types::Timestamp;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
@@ -57,7 +58,7 @@ pub enum ProviderError {
         reason: String,
     },
     /// It does not answer, or with something else.
-    #[error("cannot get the identity provider's keys from {place}: {reason}")]
+    #[error("cannot get the identity provider's keys from {}: {reason}", without_login_and_query(.place))]
     Keys {
         /// The address or the file.
         place: String,

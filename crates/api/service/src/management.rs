@@ -14,6 +14,7 @@ mod policies;
 mod users;
 
 pub use highwater_metadata::{Permission, Scope};
+pub use highwater_notation::shown::printable;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::named;
 use highwater_types::ErrorCode;
@@ -54,9 +55,4 @@ impl From<Refusal> for ApiError {
         };
         Self::new(code, printable(&text))
     }
-}
-
-/// Escapes control characters, because names may contain any, and errors end up on terminals.
-pub fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }

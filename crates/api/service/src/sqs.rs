@@ -20,7 +20,8 @@ use highwater_metadata::{Access, SQS_GROUP};
 pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SigningKey, SqsQueue};
 use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, TopicId, TopicPartition};
 
-pub use self::endpoints::{Endpoints, NewEndpoint, Standing};
+pub use self::endpoints::{ENDPOINT, Endpoints, NewEndpoint, Standing};
+pub(crate) use self::endpoints::{is_of_endpoint, listed_arguments};
 pub use self::move_tasks::{NO_SOURCE, NO_TARGET};
 pub use self::store::NewRecord;
 pub use self::topics::{Routed, SnsTopic, Subscription};

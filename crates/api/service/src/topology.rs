@@ -29,6 +29,7 @@ use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
 pub(crate) use self::owners::Owners;
 use crate::ApiError;
 use crate::service::Service;
+use crate::sqs::{is_of_endpoint, listed_arguments};
 
 /// The result of an operation on exchanges and named queues.
 pub type Result<T> = std::result::Result<T, Refusal>;
@@ -165,10 +166,16 @@ impl VirtualHost {
 
     /// Returns the bindings of which the client may see both ends, sorted by source.
     pub fn bindings(&self) -> Vec<Binding> {
+        let image = self.service.router.image();
+        // The id of such a subscription is enough to end it.
+        let sees_endpoints = self.service.may(&Access::cluster(Operation::Alter));
         let is_visible = |binding: &&Binding| {
-            self.may(self.of_exchange(Operation::Describe, &binding.source)) && self.may_see(&binding.destination)
+            self.may(self.of_exchange(Operation::Describe, &binding.source))
+                && self.may_see(&binding.destination)
+                && (sees_endpoints || !is_of_endpoint(&image, binding))
         };
-        self.service.router.image().topology().bindings(&self.name).filter(is_visible).cloned().collect()
+        let listed = |binding: &Binding| Binding { arguments: listed_arguments(&image, binding), ..binding.clone() };
+        image.topology().bindings(&self.name).filter(is_visible).map(listed).collect()
     }
 
     /// Returns the policies, if the client may see the settings of the whole virtual host.

@@ -66,7 +66,7 @@ pub(crate) fn parse(words: &[OsString], defaults: &Defaults) -> Cli {
         let text = error.render();
         let text = if page.has_colors() { text.ansi().to_string() } else { text.to_string() };
         // Its last line already ends.
-        crate::console::remark(text.trim_end());
+        crate::console::styled_remark(text.trim_end());
         std::process::exit(error.exit_code());
     })
 }

@@ -10,6 +10,7 @@ use clap::{Arg, Args, Command, ValueEnum};
 use clap_complete::CompletionCandidate;
 use clap_complete::engine::ArgValueCandidates;
 use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Zsh};
+use highwater_notation::shown::{is_active, shell_word};
 
 use crate::args::{AccessArgs, ConnectArgs, DEFAULT_SERVER};
 use crate::command::{Defaults, command, option};
@@ -52,7 +53,7 @@ pub(crate) fn run(args: CompletionsArgs) -> Result<(), CliError> {
     };
     let mut script = Vec::new();
     shell.write_registration(VARIABLE, NAME, NAME, NAME, &mut script).map_err(CliError::stdout)?;
-    write_stdout(&script)
+    write_stdout(&String::from_utf8_lossy(&script))
 }
 
 /// Answers a shell that asks how a line may go on. Returns whether one did.
@@ -143,7 +144,11 @@ impl Names {
                 runtime.map(|runtime| runtime.block_on(self.of_cluster(line))).unwrap_or_default()
             }
         };
-        names.into_iter().map(CompletionCandidate::new).collect()
+        // Other users choose the names of groups. One must not become an option, and only bash does not quote by itself.
+        let is_bash = std::env::var_os(VARIABLE).is_some_and(|shell| shell == "bash");
+        let offered = names.into_iter().filter(|name| !name.starts_with('-') && !name.contains(is_active));
+        let words = offered.map(|name| if is_bash { shell_word(&name) } else { name });
+        words.map(CompletionCandidate::new).collect()
     }
 
     async fn of_cluster(self, line: &Line) -> Vec<String> {

@@ -44,7 +44,7 @@ impl Report for Vec<SettingRow> {
 /// Shows the settings that a node would have if it were started with the same file, environment and flags.
 pub(crate) fn run(args: ConfigArgs) -> Result<(), CliError> {
     if args.sample {
-        return write_stdout(highwater_server::config::sample().as_bytes());
+        return write_stdout(&highwater_server::config::sample());
     }
     let config = args.node.load(Sources::of_process(args.config))?;
     args.output.print(&config.settings().map(SettingRow::new).collect::<Vec<_>>())

@@ -6,6 +6,8 @@ use std::fmt;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
+use highwater_notation::shown::printable_lines;
+
 use crate::clock;
 use crate::output::Page;
 use crate::text::count;
@@ -16,7 +18,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// Writes one line to standard error, or several if a terminal is too narrow. Errors are ignored, because standard error
 /// may be closed.
 pub(crate) fn remark(text: impl fmt::Display) {
-    let text = Page::stderr().wrap(&text.to_string());
+    styled_remark(&printable_lines(&text.to_string()));
+}
+
+/// Does the same without escaping, for a text with colours. The caller escapes what it quotes from the cluster.
+pub(crate) fn styled_remark(text: &str) {
+    let text = Page::stderr().wrap(text);
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 

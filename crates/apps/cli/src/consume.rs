@@ -24,7 +24,7 @@ use crate::args::ConnectArgs;
 use crate::console::{Progress, remark};
 use crate::error::CliError;
 use crate::position::{PositionError, parse_position};
-use crate::record_format::RecordFormat;
+use crate::record_format::{RecordFormat, escape_from};
 use crate::record_json::{self, DecodedFields, JsonBytes, Printable};
 use crate::schemas::{SchemaArgs, Schemas};
 use crate::sink::Sink;
@@ -170,6 +170,8 @@ struct Printer {
     conditions: Vec<Condition>,
     schemas: Schemas,
     sink: Sink,
+    /// Only files and pipes get the exact bytes.
+    is_for_terminal: bool,
     read: Read,
     /// Whether the user knows that the command waits for records.
     is_waiting_told: bool,
@@ -203,6 +205,7 @@ impl Printer {
             format: args.format.take().or_else(|| (args.output == Form::Text).then(RecordFormat::default)),
             left: args.count.unwrap_or(u64::MAX),
             sink: Sink::stdout(),
+            is_for_terminal: io::stdout().is_terminal(),
             read: Read { records: 0, bytes: 0, progress: Progress::beside_output("read") },
             is_waiting_told: false,
             are_bytes_told: false,
@@ -249,9 +252,14 @@ impl Printer {
             Some(format) => format.print(
                 &mut self.sink.buffer,
                 &Printable { key: key.map(JsonBytes), value: value.map(JsonBytes), ..record },
+                self.is_for_terminal,
             ),
             None => {
-                record_json::print(&mut self.sink.buffer, &Printable { decoded: DecodedFields::of(decoded), ..record })
+                let start = self.sink.buffer.len();
+                record_json::print(&mut self.sink.buffer, &Printable { decoded: DecodedFields::of(decoded), ..record });
+                if self.is_for_terminal {
+                    escape_from(&mut self.sink.buffer, start);
+                }
             }
         }
     }

@@ -5,9 +5,12 @@
 //! Invariant: a misspelt level is an error. The `tracing_subscriber` library would take it for the name of a module,
 //! and log nothing else.
 
+mod lines;
+
 use highwater_server::config::LogFormat;
 use tracing_subscriber::EnvFilter;
 
+use self::lines::{PrintableFields, PrintableJson};
 use crate::error::CliError;
 use crate::output::Page;
 
@@ -66,8 +69,8 @@ pub(crate) fn start_logging(filter: &str, format: LogFormat) -> Result<(), CliEr
         EnvFilter::try_new(format!("{}{quiet}", directives.join(","))).map_err(|error| bad(error.to_string()))?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let started = match format {
-        LogFormat::Human => builder.with_ansi(Page::stderr().has_colors()).try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+        LogFormat::Human => builder.with_ansi(Page::stderr().has_colors()).fmt_fields(PrintableFields).try_init(),
+        LogFormat::Json => builder.json().flatten_event(true).with_writer(|| PrintableJson).try_init(),
     };
     // This fails only if the process already has a logger, which is fine.
     started.unwrap_or_default();

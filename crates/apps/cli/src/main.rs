@@ -62,13 +62,14 @@ use std::error::Error as _;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use highwater_notation::shown::printable_lines;
 use highwater_notation::text;
 
 use futures_util::future::BoxFuture;
 
 use crate::args::{ConnectArgs, Verb};
 use crate::command::Defaults;
-use crate::console::remark;
+use crate::console::{remark, styled_remark};
 use crate::error::{CliError, with_hint};
 use crate::output::{Page, Tone};
 
@@ -184,7 +185,7 @@ fn report(error: &CliError) -> ExitCode {
             message.push_str(&format!("\n  because {cause}"));
         }
     }
-    remark(format_args!("{} {message}", Page::stderr().paint(Tone::Bad, "error:")));
+    styled_remark(&format!("{} {}", Page::stderr().paint(Tone::Bad, "error:"), printable_lines(&message)));
     if let Some(advice) = error.advice() {
         remark(format_args!("  {advice}"));
     }

@@ -13,6 +13,7 @@ use std::io::{self, Write as _};
 
 use clap::{Args, ValueEnum};
 use highwater_client::NodeId;
+use highwater_notation::shown::printable_lines;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
@@ -74,7 +75,7 @@ impl OutputArgs {
     /// Prints a result.
     pub(crate) fn print(self, report: &impl Report) -> Result<(), CliError> {
         match self.output {
-            OutputForm::Table => write_stdout(report.table(Page::stdout()).as_bytes()),
+            OutputForm::Table => write_stdout(&report.table(Page::stdout())),
             OutputForm::Json => print_json(report),
         }
     }
@@ -97,13 +98,14 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), CliError> {
 
 /// Prints a line of text.
 pub(crate) fn print_line(text: impl Display) -> Result<(), CliError> {
-    write_stdout(format!("{text}\n").as_bytes())
+    write_stdout(&printable_lines(&format!("{text}\n")))
 }
 
-/// Writes all bytes to standard output, and flushes it.
-pub(crate) fn write_stdout(bytes: &[u8]) -> Result<(), CliError> {
+/// Writes a text to standard output, and flushes it. Nothing in it can act on a terminal.
+pub(crate) fn write_stdout(text: &str) -> Result<(), CliError> {
+    let shown = Page::stdout().printable(text);
     let mut stdout = io::stdout().lock();
-    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+    match stdout.write_all(shown.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::stdout(error)),
         _ => Ok(()),
     }

@@ -16,6 +16,7 @@ use std::io::Write as _;
 use std::str::FromStr;
 
 use highwater_client::RecordHeader;
+use highwater_notation::shown::printable_lines;
 
 use crate::escapes::{EscapeError, escaped};
 use crate::record_json::{JsonBytes, Printable};
@@ -82,9 +83,10 @@ impl RecordFormat {
         }
     }
 
-    /// Appends `record` to `out`.
-    pub(crate) fn print(&self, out: &mut Vec<u8>, record: &Printable<'_>) {
+    /// Appends `record` to `out`. A terminal gets the control characters of the format, but not those of the record.
+    pub(crate) fn print(&self, out: &mut Vec<u8>, record: &Printable<'_>, is_for_terminal: bool) {
         for piece in &self.0 {
+            let start = out.len();
             match piece {
                 Piece::Text(text) => out.extend_from_slice(text),
                 Piece::Part('s') => out.extend_from_slice(record.value.map(|value| value.0).unwrap_or_default()),
@@ -98,8 +100,17 @@ impl RecordFormat {
                 // Only `T` is left of the letters.
                 Piece::Part(_) => print_number(out, record.time.as_ms()),
             }
+            if is_for_terminal && matches!(piece, Piece::Part(_)) {
+                escape_from(out, start);
+            }
         }
     }
+}
+
+/// Escapes whatever would act on a terminal in the bytes from `start` on.
+pub(crate) fn escape_from(out: &mut Vec<u8>, start: usize) {
+    let bytes = out.split_off(start);
+    out.extend_from_slice(printable_lines(&String::from_utf8_lossy(&bytes)).as_bytes());
 }
 
 fn print_number(out: &mut Vec<u8>, number: impl std::fmt::Display) {
@@ -150,7 +161,7 @@ mod tests {
             decoded: Default::default(),
         };
         let mut out = Vec::new();
-        format.parse::<RecordFormat>().unwrap().print(&mut out, &record);
+        format.parse::<RecordFormat>().unwrap().print(&mut out, &record, false);
         out
     }
 

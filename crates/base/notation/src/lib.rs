@@ -8,4 +8,6 @@ pub mod condition;
 pub mod json;
 pub mod message;
 pub mod position;
+pub mod shown;
 pub mod text;
+pub mod url;

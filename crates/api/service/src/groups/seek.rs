@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_groups::consumer::command::SeekOffsets;
 use highwater_groups::consumer::{Answer, Command, CommittedOffset, GroupId};
+use highwater_notation::shown::shell_word;
 use highwater_proto::v1::position::At;
 use highwater_proto::v1::seek_target::To;
 use highwater_proto::{methods, v1};
@@ -74,7 +75,8 @@ impl Service {
             if node.queue_config(topic, group).await?.is_some_and(|config| !config.is_share_group()) {
                 return Err(ApiError::invalid(format!(
                     "'{group}' is a queue group of topic '{topic}', and has no offsets to move; use 'highwater queue replay \
-                     {topic} --group {group} --from TIME', or force the seek to create a consumer group of that name"
+                     {topic} --group {} --from TIME', or force the seek to create a consumer group of that name",
+                    shell_word(group.as_str())
                 )));
             }
         }

@@ -9,6 +9,7 @@ use highwater_types::{ErrorCode, Operation};
 
 use super::json::{table_of, text_of};
 use super::{missing, unknown};
+use crate::sqs::listed_arguments;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Client, Result, Service};
 
@@ -96,12 +97,13 @@ impl Service {
     pub(crate) async fn remove_binding(&self, request: v1::RemoveBindingRequest) -> Changed {
         let named = request.binding.unwrap_or_default();
         let (host, vhost, named) = (self.managed_host(&named.vhost)?, named.vhost.clone(), binding_of(named)?);
+        let image = self.router.image();
         // JSON has fewer types than AMQP, so the binding is the one that is listed like this.
         let is_alike = |it: &&Binding| {
             (&it.source, &it.destination, &it.key) == (&named.source, &named.destination, &named.key)
-                && text_of(&it.arguments) == text_of(&named.arguments)
+                && text_of(&listed_arguments(&image, it)) == text_of(&named.arguments)
         };
-        let binding = self.router.image().topology().bindings(&vhost).find(is_alike).unwrap_or(&named).clone();
+        let binding = image.topology().bindings(&vhost).find(is_alike).unwrap_or(&named).clone();
         let done = change(&host, Request::SetBinding { vhost, binding, is_bound: false }).await?;
         let absent =
             format!("no binding with {named} and the arguments {} in vhost '{}'", named.arguments, host.name());

@@ -2,6 +2,7 @@
 
 use highwater_broker::cluster_description::OtherReaders;
 use highwater_metadata::{QueueRetention, Setting, Topic};
+use highwater_notation::shown::shell_word;
 use highwater_notation::text::rounded_duration;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, TopicName};
@@ -22,7 +23,8 @@ impl Service {
             (true, _) => Ok(()),
             (false, _) => Err(ApiError::invalid(format!(
                 "this queue keeps no history, because its topic frees finished messages; to keep them from now on, run \
-                 'highwater queue set {topic} --group {group} --keep-history 7d'"
+                 'highwater queue set {topic} --group {} --keep-history 7d'",
+                shell_word(group)
             ))),
         }
     }

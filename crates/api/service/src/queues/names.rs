@@ -1,6 +1,7 @@
 //! The names by which clients know their queues, and the list of all queues with their counts.
 
 use highwater_metadata::{Access, MetadataImage, SQS_GROUP, Topic};
+use highwater_notation::shown::shell_word;
 use highwater_notation::text::count;
 use highwater_proto::v1;
 use highwater_routing::topology::{QUEUE_GROUP, Queue};
@@ -124,7 +125,7 @@ impl Service {
 }
 
 fn ambiguous(name: &str, queues: &[v1::QueueListing]) -> ApiError {
-    let options = queues.iter().take(NAMED_MAX).map(|it| format!("'{} --group {}'", it.topic, it.group));
+    let options = queues.iter().take(NAMED_MAX).map(|it| format!("'{} --group {}'", it.topic, shell_word(&it.group)));
     let (options, more) = (options.collect::<Vec<_>>().join(", "), if queues.len() > NAMED_MAX { ", …" } else { "" });
     let vhost = if queues.iter().any(|it| it.kind == AMQP_KIND) { "the virtual host, or " } else { "" };
     let text = format!(

@@ -8,7 +8,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_metadata::{Access, Command, Reply, SQS_GROUP, SigningKey, SqsCommand, Webhook};
+use highwater_metadata::{Access, Command, MetadataImage, Reply, SQS_GROUP, SigningKey, SqsCommand, Webhook};
+use highwater_notation::url::only_server;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::table::{Table, Value};
 use highwater_routing::topology::{
@@ -23,6 +24,8 @@ use super::{NewRecord, SnsTopic, SqsService, Subscription, partition_of};
 use crate::login::random;
 use crate::{ApiError, Guest, Result};
 
+/// The argument with the URL as clients see it, without its password.
+pub const ENDPOINT: &str = "x-endpoint";
 /// The argument of a subscription that is not confirmed.
 const STANDING: &str = "x-standing";
 /// The argument of a subscription that only a user can end.
@@ -52,6 +55,22 @@ impl Subscription {
     pub fn is_protected(&self) -> bool {
         !self.is_of_endpoint() || self.binding.text(PROTECTED).is_some()
     }
+}
+
+/// Returns whether a binding is the subscription of an endpoint.
+pub(crate) fn is_of_endpoint(image: &MetadataImage, binding: &Binding) -> bool {
+    matches!(&binding.destination, Destination::Topic(name) if image.is_for_endpoint(name))
+}
+
+/// Returns the arguments of a binding for a list, which has only the server of an endpoint.
+pub(crate) fn listed_arguments(image: &MetadataImage, binding: &Binding) -> Table {
+    let mut arguments = binding.arguments.clone();
+    if let Some(url) = binding.text(ENDPOINT)
+        && is_of_endpoint(image, binding)
+    {
+        arguments.insert(ENDPOINT, only_server(url).as_str().into());
+    }
+    arguments
 }
 
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use highwater_client::{Cluster, Node, NodeId, NodeState, Notice, PlannedMove, Problem, Severity};
+use highwater_notation::shown::printable;
 
 use crate::output::{Page, Report, Table, Tone, numbers, row};
 use crate::text::{ms, size, unless_empty};
@@ -134,7 +135,8 @@ impl Report for Health {
             let tone = if problem.severity == "critical" { Tone::Bad } else { Tone::Warning };
             let gap = " ".repeat(10_usize.saturating_sub(problem.severity.len()));
             let advice = if problem.advice.is_empty() { "" } else { "\n          " };
-            let lines = page.wrap(&format!("          {}{advice}{}\n", problem.text, problem.advice));
+            let lines =
+                page.wrap(&format!("          {}{advice}{}\n", printable(&problem.text), printable(&problem.advice)));
             // The severity is in the space before the first line.
             let rest = lines.get(10..).unwrap_or_default();
             text.push_str(&format!("{}{gap}{rest}", page.paint(tone, problem.severity)));

@@ -58,11 +58,11 @@ pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: Out
         return queues.iter().try_for_each(print_json);
     }
     if queues.is_empty() {
-        return write_stdout(NONE.as_bytes());
+        return write_stdout(NONE);
     }
     let rows = queues.iter().map(|queue| (&queue.name, &queue.topic, &queue.kind, queue.dead, queue.workers));
     let table = Table::new(["QUEUE", "TOPIC", "KIND", "DEAD", "WORKERS"]).keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows);
-    write_stdout(table.render(Page::stdout()).as_bytes())?;
+    write_stdout(&table.render(Page::stdout()))?;
     remark("'highwater dlq list QUEUE' lists the messages");
     Ok(())
 }
@@ -99,7 +99,7 @@ pub(super) async fn run(dead: &DeadMessages, max: Option<u64>, form: OutputForm)
     if rows.len() as u64 == TABLE_MAX && max.is_none() {
         remark(format_args!("only the first {TABLE_MAX} are shown; use --max for more"));
     }
-    write_stdout(table(&rows, Page::stdout()).as_bytes())
+    write_stdout(&table(&rows, Page::stdout()))
 }
 
 fn table(rows: &[DeadRow], page: Page) -> String {

@@ -1,6 +1,7 @@
 //! `highwater dlq show`: dead messages in full, with every recorded attempt.
 
 use highwater_client::{DeadMessage, RecordHeader};
+use highwater_notation::shown::printable_lines;
 
 use super::DeadMessages;
 use super::list::DeadRow;
@@ -47,6 +48,7 @@ impl Shown {
         let attempts = Table::new(["ATTEMPT", "AT", "TOOK", "WORKER", "REASON"]).wrap(["REASON"]).rows(attempts);
         let value = self.value.as_ref().map_or_else(|| "-".to_owned(), |value| lossy(&value.0));
         let value = self.decoded.decoded.as_ref().map_or(value, |json| json.get().to_owned());
+        let value = printable_lines(&value);
         format!("{}\n{}\n{value}\n", head.render(page), attempts.render(page))
     }
 }
@@ -59,7 +61,7 @@ pub(super) async fn run(dead: &DeadMessages, max: u64, mut schemas: Schemas, for
         match form {
             OutputForm::Json => print_json(&shown)?,
             OutputForm::Table => {
-                write_stdout(format!("{}{}", if is_first { "" } else { "\n" }, shown.text(Page::stdout())).as_bytes())?
+                write_stdout(&format!("{}{}", if is_first { "" } else { "\n" }, shown.text(Page::stdout())))?
             }
         }
         is_first = false;

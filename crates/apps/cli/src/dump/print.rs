@@ -4,6 +4,7 @@
 
 use std::io::{self, BufWriter, StdoutLock, Write as _};
 
+use highwater_notation::shown::printable_lines;
 use highwater_storage::EntryKind;
 use highwater_storage::inspect::{FrameDump, SegmentFile};
 use highwater_storage::log::{SegmentHeader, SegmentHeaderError};
@@ -29,7 +30,7 @@ impl Printer {
     }
 
     fn line(&mut self, text: &str) -> Result<(), CliError> {
-        let written = writeln!(self.out, "{text}");
+        let written = writeln!(self.out, "{}", printable_lines(text));
         self.check(written)
     }
 

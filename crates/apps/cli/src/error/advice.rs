@@ -1,6 +1,7 @@
 //! The advice that is printed below an error.
 
 use highwater_client::{ConnectError, RequestError, SendError};
+use highwater_notation::shown::shell_word;
 use highwater_server::StartError;
 use highwater_types::{ErrorCode, TopicName};
 
@@ -69,6 +70,7 @@ fn about_topic(topic: &TopicName, code: ErrorCode) -> Option<String> {
 }
 
 fn about_group(group: &str, code: ErrorCode, in_use: Option<&str>) -> Option<String> {
+    let group = shell_word(group);
     match code {
         ErrorCode::GroupNotEmpty => in_use.map(str::to_owned),
         ErrorCode::UnknownGroup => Some("'highwater group list' lists the groups".to_owned()),
@@ -81,6 +83,7 @@ fn about_group(group: &str, code: ErrorCode, in_use: Option<&str>) -> Option<Str
 }
 
 fn about_queue(QueueName { topic, group, .. }: &QueueName, code: ErrorCode) -> Option<String> {
+    let group = shell_word(group);
     match code {
         ErrorCode::UnknownGroup => Some(format!(
             "create it with 'highwater queue set {topic} --group {group}'; 'highwater queue list {topic}' lists all"

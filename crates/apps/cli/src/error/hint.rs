@@ -1,5 +1,6 @@
 //! The nearest name that exists, for an error about one that does not.
 
+use highwater_notation::shown::shell_word;
 use highwater_types::ErrorCode;
 
 use super::{CliError, Subject};
@@ -27,7 +28,8 @@ async fn hint(error: &CliError, connect: &ConnectArgs) -> Option<String> {
             if let Some(queue) = queues.iter().find(|queue| queue.group == *group) {
                 let topic = &queue.topic;
                 return Some(format!(
-                    "{group} is a queue group of topic {topic}: see 'highwater queue stats {topic} --group {group}'"
+                    "{group} is a queue group of topic {topic}: see 'highwater queue stats {topic} --group {}'",
+                    shell_word(group)
                 ));
             }
             meant(group, &ask(connect, groups).await)

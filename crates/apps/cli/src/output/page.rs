@@ -9,6 +9,7 @@ use std::os::fd::AsFd;
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Effects, Style};
+use highwater_notation::shown::{is_active, printable_lines};
 use textwrap::WordSeparator;
 use textwrap::core::Word;
 
@@ -27,6 +28,19 @@ pub(crate) enum Tone {
     Good,
     Warning,
     Bad,
+}
+
+impl Tone {
+    const ALL: [Self; 4] = [Self::Heading, Self::Good, Self::Warning, Self::Bad];
+
+    fn style(self) -> Style {
+        match self {
+            Self::Heading => Style::new().effects(Effects::BOLD),
+            Self::Good => AnsiColor::Green.on_default(),
+            Self::Warning => AnsiColor::Yellow.on_default().effects(Effects::BOLD),
+            Self::Bad => AnsiColor::Red.on_default().effects(Effects::BOLD),
+        }
+    }
 }
 
 impl Page {
@@ -60,13 +74,37 @@ impl Page {
         if !self.has_colors || text.is_empty() {
             return text.to_owned();
         }
-        let style = match tone {
-            Tone::Heading => Style::new().effects(Effects::BOLD),
-            Tone::Good => AnsiColor::Green.on_default(),
-            Tone::Warning => AnsiColor::Yellow.on_default().effects(Effects::BOLD),
-            Tone::Bad => AnsiColor::Red.on_default().effects(Effects::BOLD),
-        };
+        let style = tone.style();
         format!("{style}{text}{style:#}")
+    }
+
+    /// Escapes whatever would act on a terminal, apart from what [`Self::paint`] has added.
+    pub(crate) fn printable(self, text: &str) -> String {
+        let mut shown = String::new();
+        let mut rest = text;
+        while let Some(at) = rest.find('\x1b') {
+            let (before, sequence) = rest.split_at(at);
+            shown += &printable_lines(before);
+            let painted = self.painted_bytes(sequence);
+            let (first, after) = sequence.split_at(painted.unwrap_or(1));
+            shown += &if painted.is_some() { first.to_owned() } else { printable_lines(first) };
+            rest = after;
+        }
+        shown + &printable_lines(rest)
+    }
+
+    /// Returns the length of the painted words with which a text begins, if it does.
+    fn painted_bytes(self, text: &str) -> Option<usize> {
+        if !self.has_colors {
+            return None;
+        }
+        Tone::ALL.into_iter().find_map(|tone| {
+            let style = tone.style();
+            let words = text.strip_prefix(&style.to_string())?;
+            let end = words.trim_start_matches(|letter| !is_active(letter));
+            let rest = end.strip_prefix(&format!("{style:#}"))?;
+            Some(text.len() - rest.len())
+        })
     }
 
     /// Breaks lines between words where they are too long for the terminal. The rest of a line is indented like its
@@ -126,6 +164,15 @@ mod tests {
         assert_eq!(page.wrap("a worker's message and a long word"), "a worker's message and a long\nword");
         assert_eq!(page.wrap("\na\n"), "\na\n");
         assert_eq!(Page::PLAIN.wrap(text), text);
+    }
+
+    #[test]
+    fn only_our_colours_reach_the_terminal() {
+        let page = Page { has_colors: true, ..Page::PLAIN };
+        for painted in Tone::ALL.map(|tone| page.paint(tone, "a b")) {
+            assert_eq!(page.printable(&format!("\x1b[8m{painted}\x1b[1m")), format!(r"\u001b[8m{painted}\u001b[1m"));
+            assert!(!Page::PLAIN.printable(&painted).contains('\x1b'));
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::iter;
 
+use highwater_notation::shown::printable;
 use serde::Serialize;
 use serde_json::Value;
 use textwrap::core::{Word, display_width};
@@ -224,7 +225,7 @@ fn shrink(columns: &mut [Column], width: usize) {
 /// Formats a cell. It has one line, whatever it contains.
 fn cell_text(cell: &Value) -> String {
     match cell {
-        Value::String(text) => text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect::<String>(),
+        Value::String(text) => printable(&text.replace(char::is_control, " ")),
         Value::Array(items) if !items.is_empty() => items.iter().map(cell_text).collect::<Vec<_>>().join(","),
         Value::Null | Value::Array(_) => "-".to_owned(),
         number => number.to_string(),

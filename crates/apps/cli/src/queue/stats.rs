@@ -5,6 +5,7 @@
 use std::iter;
 
 use highwater_client::{Offset, PausedBy, QueueDescription, QueuePartition, QueuePause};
+use highwater_notation::shown::printable;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
@@ -79,7 +80,7 @@ impl PauseRow {
             "operator" => "manually",
             other => other,
         };
-        let reason = if self.reason.is_empty() { String::new() } else { format!(" ({})", self.reason) };
+        let reason = if self.reason.is_empty() { String::new() } else { format!(" ({})", printable(&self.reason)) };
         format!("paused {by}, since {}{reason}", self.at)
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use highwater_client::{Admin, NewWebhook, QueueStart, SavedWebhook};
+use highwater_notation::shown::shell_word;
 use highwater_types::TopicName;
 
 use super::report::{QueueRow, WebhookRow};
@@ -112,7 +113,7 @@ impl Report for Saved {
             lines
                 .push("to send only new messages, run these commands, and create it again with --from end:".to_owned());
             lines.push(format!("  highwater webhook delete {webhook} --yes"));
-            lines.push(format!("  highwater queue delete {topic} --group {group} --yes"));
+            lines.push(format!("  highwater queue delete {topic} --group {} --yes", shell_word(group)));
         }
         lines.join("\n") + "\n"
     }

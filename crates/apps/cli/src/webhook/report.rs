@@ -1,6 +1,7 @@
 //! Webhooks and their calls, as tables and as JSON.
 
 use highwater_client::{Offset, PartitionId, Timestamp, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
+use highwater_notation::url::only_server;
 
 use crate::output::{Page, Report, Table, row};
 use crate::text::{count, ms, rounded_duration, time};
@@ -72,7 +73,7 @@ impl Report for Vec<WebhookRow> {
         if self.is_empty() {
             return "there are no webhooks\n".to_owned();
         }
-        let cells = self.iter().map(|row| (&row.webhook, &row.topic, &row.group, &row.url));
+        let cells = self.iter().map(|row| (&row.webhook, &row.topic, &row.group, only_server(&row.url)));
         Table::new(["WEBHOOK", "TOPIC", "GROUP", "URL"]).rows(cells).render(page)
     }
 }

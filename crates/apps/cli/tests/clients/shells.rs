@@ -65,7 +65,11 @@ fn bash_completes_verbs_options_and_names() {
         _clap_complete_highwater highwater "${COMP_WORDS[COMP_CWORD]}"
         echo "${COMPREPLY[*]}"
     "#;
-    for (line, expected) in LINES {
+    for group in ["--group=a $(b)*", "--group=--yes", "--group=c\u{202e}"] {
+        fixture.run(&["queue", "set", "orders-archive", group]).ok();
+    }
+    let quoted = ("highwater queue stats orders-archive -g ", r"a\ \$\(b\)\*");
+    for (line, expected) in LINES.into_iter().chain([quoted]) {
         let output = shell(&fixture, "bash", &["--norc", "-c", script, "bash", line]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{line}: {output:?}");
     }

@@ -86,3 +86,14 @@ fn a_person_is_told_how_much_was_read_and_a_program_is_not() {
     let read = fixture.run(&["consume", "t", "--exit-at-end"]).ok();
     assert_eq!((read.text(), read.stderr.as_str()), ("one\ntwo\n", ""));
 }
+
+#[test]
+fn a_format_may_control_the_terminal_and_a_record_may_not() {
+    let fixture = Fixture::new();
+    fixture.topic("t");
+    fixture.produce("t", b"\x1b[2J\x9b\n");
+    let Some(shown) = on_terminal(&fixture, r"consume t --exit-at-end --format '\x1b[1m%s\n'", &[]) else {
+        return skip("records on a terminal", "there is no 'script'");
+    };
+    assert!(shown.starts_with("\x1b[1m\\u001b[2J\u{fffd}\n"), "{shown:?}");
+}

@@ -19,6 +19,7 @@ mod queues;
 mod records;
 mod replay;
 mod schemas;
+mod shown;
 mod topics;
 mod transactions;
 mod unreachable;

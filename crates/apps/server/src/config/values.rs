@@ -2,6 +2,7 @@
 
 use figment::Figment;
 use figment::value::Value;
+use highwater_notation::url::without_login_and_query;
 use serde::de::DeserializeOwned;
 
 use super::Setting;
@@ -16,7 +17,17 @@ pub(super) fn settings_of(figment: &Figment) -> Vec<Setting> {
 }
 
 fn value_text(figment: &Figment, key: &str) -> String {
-    figment.find_value(key).map(|value| toml_text(&value)).unwrap_or_default()
+    match figment.find_value(key) {
+        Ok(Value::String(_, text)) if is_url(key, &text) => format!("{:?}", without_login_and_query(&text)),
+        Ok(value) => toml_text(&value),
+        Err(_) => String::new(),
+    }
+}
+
+/// The address of a proxy is often written without its scheme.
+fn is_url(key: &str, text: &str) -> bool {
+    let has_scheme = text.split_once("://").is_some_and(|(scheme, _)| scheme.chars().all(char::is_alphanumeric));
+    has_scheme || key == "auth.oidc_proxy"
 }
 
 fn source_text(figment: &Figment, key: &str) -> String {

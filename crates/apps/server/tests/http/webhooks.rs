@@ -349,3 +349,16 @@ async fn options_that_would_be_capped_or_ignored_are_refused() {
     let refused = fixture.queues().locate(v1::LocateRequest { messages_max: 2_000, ..locate }).await.unwrap_err();
     assert!(refused.message().contains("limit of 1000"), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_receiver_that_quotes_the_url_does_not_give_it_away() {
+    let (_fixture, http, mut receiver, webhook) = with_receiver().await;
+    // Both words are in every answer of the test's receiver.
+    let url = format!("http://127.0.0.1:{}/in?said&key=r%65ceiver", receiver.port);
+    http.put(HOOK, with(webhook, "url", json!(url))).await.is(201);
+    http.post(PUBLISH, 1).await.is(201);
+    receiver.call().await.answer(404);
+    let calls = format!("{HOOK}/calls");
+    until("the call is listed", async || http.get(&calls).await.text.contains("[hidden] the [hidden]")).await;
+    assert!(!http.get("/console/webhooks").await.text.contains("said"));
+}

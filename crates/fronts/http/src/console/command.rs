@@ -1,6 +1,7 @@
 //! The command lines that pages show.
 
 use highwater_notation::condition::comparison_text;
+use highwater_notation::shown::is_active;
 use highwater_proto::v1;
 
 use super::escapes;
@@ -98,7 +99,7 @@ impl Command {
 
 /// Control characters are replaced, because a terminal acts on them even inside of quotes.
 fn quoted(text: &str) -> String {
-    let text = text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}");
+    let text = text.replace(|letter: char| is_active(letter) && letter != '\n', "\u{fffd}");
     shlex::try_quote(&text).unwrap_or_default().into_owned()
 }
 

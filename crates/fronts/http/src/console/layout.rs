@@ -1,6 +1,7 @@
 //! The frame around every page: the navigation, and the numbers that must not be overlooked.
 
 use axum::response::Html;
+use highwater_notation::shown::printable_lines;
 use highwater_service::summary::{QueueSummary, Summary};
 use maud::{DOCTYPE, Markup, Render, html};
 
@@ -103,7 +104,19 @@ fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<Strin
             }
         }
     };
-    Html(page.into_string())
+    Html(with_printable_text(&page.into_string()))
+}
+
+/// Escapes the characters between the tags that would reorder or hide text. Attributes stay, because forms send them back.
+fn with_printable_text(page: &str) -> String {
+    let mut shown = String::with_capacity(page.len());
+    // The templates have escaped each angle bracket that is not part of a tag.
+    for part in page.split_inclusive('>') {
+        let (text, tag) = part.split_at(part.find('<').unwrap_or(part.len()));
+        shown += &printable_lines(text);
+        shown += tag;
+    }
+    shown
 }
 
 fn vitals(summary: &Summary) -> Markup {
@@ -124,5 +137,17 @@ fn vitals(summary: &Summary) -> Markup {
 impl Render for Notice {
     fn render(&self) -> Markup {
         html! { .notice.good role="status" { p { (self.text) } (command_line(&self.command)) } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_cannot_reorder_a_page_and_a_form_keeps_it() {
+        let name = "<a>\u{202e}";
+        let Html(page) = bare(&View::new("Names", html! { option value=(name) { (name) } }));
+        assert!(page.contains("<option value=\"&lt;a&gt;\u{202e}\">&lt;a&gt;\\u202e</option>"), "{page}");
     }
 }

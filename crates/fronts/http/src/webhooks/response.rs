@@ -1,15 +1,21 @@
 //! What the response of a receiver means: success or the reason of a failure, and the pause that it asks for.
 
+use std::cmp::Reverse;
 use std::time::UNIX_EPOCH;
 
 use axum::http::header;
 use axum::http::response::Parts;
 use highwater_notation::text;
+use highwater_notation::url::split_server;
 use highwater_service::webhooks::Webhook;
 use highwater_types::Timestamp;
+use percent_encoding::percent_decode_str;
 
-/// Shorter parts of a header's value are no credentials, and hiding them would garble the text around them.
+/// Shorter parts of a header's value or a URL are no credentials, and hiding them would garble the text around them.
 const HIDDEN_BYTES_MIN: usize = 4;
+/// Shorter segments of a path are words such as "orders", which are hidden only as a part of the whole path.
+const SEGMENT_BYTES_MIN: usize = 12;
+const HIDDEN: &str = "[hidden]";
 
 pub(super) struct Response {
     pub(super) status: u16,
@@ -31,13 +37,31 @@ impl Response {
     }
 }
 
-/// A receiver may quote the credentials that it refuses, and everybody who reads the queue's dead letters sees the reason.
+/// A receiver may quote the credentials that it refuses, or the path that it does not know, and everybody who reads the
+/// queue's dead letters sees the reason.
 fn without_secrets(text: String, webhook: &Webhook) -> String {
     // In "Bearer TOKEN", the last word is the secret.
-    let secrets = webhook.headers.values().flat_map(|value| [Some(value.as_str()), value.rsplit(' ').next()]).flatten();
-    secrets
-        .filter(|secret| secret.len() >= HIDDEN_BYTES_MIN)
-        .fold(text, |text, secret| text.replace(secret, "[hidden]"))
+    let of_headers = webhook.headers.values().flat_map(|value| [Some(value.as_str()), value.rsplit(' ').next()]);
+    let mut secrets = secrets_of_url(&webhook.url);
+    secrets.extend(of_headers.flatten().map(str::to_owned));
+    // Replacing a part of the marker again and again would multiply the text.
+    secrets.retain(|secret| secret.len() >= HIDDEN_BYTES_MIN && !HIDDEN.contains(secret.as_str()));
+    // One secret may be a part of another.
+    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets.iter().fold(text, |text, secret| text.replace(secret, HIDDEN))
+}
+
+/// Returns the path, its long segments and the values of the query, as they are sent and as a receiver decodes them.
+fn secrets_of_url(url: &str) -> Vec<String> {
+    let (_, target) = split_server(url);
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let values = query.split('&').map(|pair| match pair.trim_end_matches('=').split_once('=') {
+        Some((_, value)) => value,
+        None => pair,
+    });
+    let segments = path.split('/').filter(|segment| segment.len() >= SEGMENT_BYTES_MIN);
+    let parts = segments.chain([path]).chain(values).flat_map(|part| part.split('#').next());
+    parts.flat_map(|part| [part.to_owned(), percent_decode_str(part).decode_utf8_lossy().into_owned()]).collect()
 }
 
 /// Reads a number of seconds, or a date in one of HTTP's three formats.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_metadata::mirror::{CopyEnd, Mirror, MirrorCommand, Phase, Stage};
+use highwater_notation::shown::shell_word;
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicName};
 
@@ -76,8 +77,11 @@ fn left_out(mirror: &Mirror, status: &v1::Mirror, omissions: &[v1::MirrorOmissio
     let absent =
         || Some((absent_topic(mirror, status)?, "the source has no such topic, or the login may not describe it"));
     if let Some((name, reason)) = omitted.or_else(absent) {
-        let advice =
-            format!("remove the cause, or run `highwater mirror update {} --exclude-topic {name}`", mirror.name);
+        let advice = format!(
+            "remove the cause, or run `highwater mirror update {} --exclude-topic {}`",
+            mirror.name,
+            shell_word(name)
+        );
         return Some(format!("topic '{name}', which is not copied: {reason}; {advice}"));
     }
     let is_empty = status.topics.is_empty() && mirror.released.is_empty() && !mirror.is_standby;

@@ -86,7 +86,7 @@ fn create_declared(visit: &Visit) -> Markup {
     let amqp = html! {
         (name)
         label { "Virtual host" select name="vhost" {
-            @for vhost in visit.client.virtual_hosts().iter().filter(|it| *it != SNS_VHOST) { option { (vhost) } }
+            @for vhost in visit.client.virtual_hosts().iter().filter(|it| *it != SNS_VHOST) { option value=(vhost) { (vhost) } }
         } }
         label.grow { "Arguments, as JSON" input name="arguments" placeholder=r#"{"x-dead-letter-exchange": "failed"}"#; }
     };

@@ -1,6 +1,7 @@
 //! The list of webhooks, and the page of one with its last calls.
 
 use highwater_notation::text::rounded_duration;
+use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_service::topics::check_name;
 use maud::{Markup, html};
@@ -62,7 +63,7 @@ impl Page for Webhooks {
                 td { (Topic::link(&webhook.topic)) }
                 td.number { (or_dash(open.map(number))) }
                 td.number { (or_dash(dead.map(|dead| dead_letters(webhook, dead)))) }
-                td.wide { code { (webhook.url) } }
+                td.wide { code { (only_server(&webhook.url)) } }
             }
         });
         Ok(View::new("Webhooks", body))

@@ -5,7 +5,9 @@ use highwater_routing::table::Table;
 use highwater_routing::topology::FIFO_SUFFIX;
 use highwater_runtime::clock::Clock;
 use highwater_service::sqs::calls::CallTerms;
-use highwater_service::sqs::{Endpoints, NewEndpoint, NewRecord, SnsTopic, SqsService, Standing, Subscription};
+use highwater_service::sqs::{
+    ENDPOINT, Endpoints, NewEndpoint, NewRecord, SnsTopic, SqsService, Standing, Subscription,
+};
 use percent_encoding::percent_decode_str;
 use uuid::Uuid;
 
@@ -17,8 +19,6 @@ use super::{delivery, invalid, no_topic};
 use crate::hex;
 use crate::operations::{Account, ErrorKind, Result, Sqs, SqsError};
 
-/// The argument with the URL as clients see it, without its password.
-pub(super) const ENDPOINT: &str = "x-endpoint";
 /// The arguments with the address and the region that the subscriber has used. Its endpoint gets both in messages.
 const BASE_URL: &str = "x-base-url";
 const REGION: &str = "x-region";
@@ -71,7 +71,12 @@ impl Sqs {
         let rest = endpoint.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://"));
         let (login, address) = split_login(rest.ok_or_else(|| invalid("Endpoint must match the specified protocol"))?);
         let url = format!("{scheme}://{address}");
-        let shown = login.map_or_else(|| url.clone(), |(user, _)| format!("{scheme}://{user}:****@{address}"));
+        let shown = match login {
+            None => url.clone(),
+            // A name without a password is a token.
+            Some((_, "")) => format!("{scheme}://****@{address}"),
+            Some((user, _)) => format!("{scheme}://{user}:****@{address}"),
+        };
         for (name, text) in
             [(ENDPOINT, shown.as_str()), (BASE_URL, &self.issuer.base_url), (REGION, &self.account.region)]
         {

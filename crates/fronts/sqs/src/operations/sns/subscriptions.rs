@@ -5,7 +5,7 @@ use highwater_routing::table::{Table, Value};
 use highwater_routing::topology::{
     Binding, DEAD_LETTER_QUEUE, Destination, FIFO_SUFFIX, Request, SNS_VHOST, SUBSCRIPTION_ID, no_subscription,
 };
-use highwater_service::sqs::{SnsTopic, Standing, Subscription};
+use highwater_service::sqs::{ENDPOINT, SnsTopic, Standing, Subscription};
 use highwater_types::Operation::{self, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicId, TopicName};
 use ring::digest::{SHA256, digest};
@@ -13,7 +13,6 @@ use uuid::Uuid;
 
 use super::attributes::{Holder, RAW};
 use super::delivery::{self, DELIVERY_POLICY};
-use super::endpoints::ENDPOINT;
 use super::{Page, Texts, if_found, invalid};
 use crate::operations::redrive::REDRIVE_POLICY;
 use crate::operations::{Account, ErrorKind, Result, Sqs};
