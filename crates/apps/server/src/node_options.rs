@@ -36,6 +36,7 @@ pub(crate) fn node_options(
     let address = or_bound(&config.node.advertised, grpc.main.unwrap_or(config.grpc.listen));
     let mut defaults = NodeOptions::new(&config.data.dir, address);
     defaults.groups.memory_bytes = config.limits.memory_bytes / highwater_service::COORDINATORS as usize;
+    defaults.state_memory_bytes = config.limits.memory_bytes;
     NodeOptions {
         cluster: ClusterOptions {
             peer_address: or_bound(&config.cluster.advertised, peers.address()),

@@ -80,6 +80,7 @@ async fn open(node: &Node, number: u64, clock: &Clock, partition: u32) -> Result
         producers: ProducerLimits::default(),
         cold_reads: ColdReads::new(4),
         readers: Default::default(),
+        memory: Default::default(),
     });
     Ok(opened.await?)
 }

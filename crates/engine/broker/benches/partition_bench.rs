@@ -72,6 +72,7 @@ async fn open(options: &Options, clock: &Clock) -> Result<(DataDir, Partition), 
         producers: ProducerLimits::default(),
         cold_reads: ColdReads::new(4),
         readers: Default::default(),
+        memory: Default::default(),
     })
     .await?;
     let started = clock.instant();

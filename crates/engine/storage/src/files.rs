@@ -8,6 +8,11 @@ use bytes::Bytes;
 use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::error::{Damage, FileError, FileStep};
 
+/// A file beyond the first size gets a buffer of the second, whose unused pages cost nothing. glibc always returns such a block
+/// to the system (mallopt(3)), while a smaller one may stay in the heap of each thread that has read a file.
+const LARGE_BYTES: usize = 4 << 20;
+const MAPPED_BYTES: usize = 32 << 20;
+
 /// Turns the error for a missing file or folder into `None`.
 pub(crate) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -47,7 +52,8 @@ pub(crate) fn read_open(file: &dyn DiskFile, path: &Path, bytes_max: u64) -> Res
     let found = file.size().map_err(FileError::io(FileStep::Read, path))?;
     let bytes = usize::try_from(found).ok().filter(|_| found <= bytes_max);
     let bytes = bytes.ok_or_else(|| FileError::damaged(path, Damage::BadLength { expected: bytes_max, found }))?;
-    let mut buffer = vec![0; bytes];
+    let mut buffer = Vec::with_capacity(if bytes > LARGE_BYTES { bytes.max(MAPPED_BYTES) } else { bytes });
+    buffer.resize(bytes, 0);
     let read = file.read_at(0, &mut buffer).map_err(FileError::io(FileStep::Read, path))?;
     buffer.truncate(read);
     Ok(buffer.into())

@@ -1,12 +1,14 @@
-//! One user takes all that it can get of what lasts, and another one goes on working: replicas and groups.
+//! One user takes all that it can get of what lasts, and another one goes on working: replicas, groups and memory.
 
 use futures_util::stream::{self, StreamExt};
 use highwater_amqp_wire::Method;
-use highwater_client::{CommitOffset, NewTopic, Offset, PartitionId};
+use highwater_client::{CommitOffset, MessageOutcome, NewTopic, Offset, PartitionId, Record};
+use highwater_tests::resp::{self, Value};
+use highwater_tests::wait::until;
 use serde_json::json;
 
 use super::harness::{GREEDY, JOBS, Node, OTHER, sqs};
-use crate::amqp::harness::declare;
+use crate::amqp::harness::{TIMEOUT, declare};
 use crate::kafka::harness::Fixture;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -57,4 +59,84 @@ async fn the_groups_of_one_user_leave_room_in_a_coordinator_on_another_node() {
         }
     }
     panic!("the groups of one user have more memory than their coordinator");
+}
+
+/// Adds ever smaller members to four sets until none fits. Returns their bytes.
+async fn fill_sets(client: &mut resp::Client) -> usize {
+    let mut stored = 0;
+    let mut size = 1 << 18;
+    for number in 0..400 {
+        let member = format!("{number}{}", "x".repeat(size));
+        match client.call(&["ZADD", &format!("team.set{}", number % 4), "1", &member]).await.unwrap() {
+            Value::Error(text) => {
+                assert!(text.starts_with("OOM user 'greedy' has used up its share"), "{text}");
+                if size == 0 {
+                    return stored;
+                }
+                size /= 4;
+            }
+            _ => stored += size,
+        }
+    }
+    panic!("the sets have {stored} bytes, and no limit");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sets_keys_and_saved_messages_of_one_user_end_at_its_share_of_memory() {
+    let node = Node::among(Fixture::three_with(&[("limits.memory_bytes", "64MiB")]).await.into()).await;
+    let mut greedy = node.redis(GREEDY).await;
+    let mut other = node.redis(OTHER).await;
+    greedy.call(&["XADD", "team.log", "*", "value", &"x".repeat(9_000)]).await.unwrap().text();
+    assert!((58 << 20..64 << 20).contains(&fill_sets(&mut greedy).await));
+
+    let mut keys = 0;
+    until("a new key is refused", async || {
+        keys += 1;
+        let answer = greedy.call(&["XADD", "team.log", "IDMP", "p", &keys.to_string(), "*", "a", "b"]).await;
+        matches!(answer, Some(Value::Error(text)) if text.contains("share of the memory"))
+    })
+    .await;
+    let http = node.http(GREEDY);
+    let received = http.post("/v1/queues/team.log/g/receive", json!({"wait": "10s"})).await.is(200);
+    let reject = json!({"reject": [{"lease": received["messages"][0]["lease"]}]});
+    http.post("/v1/queues/team.log/g/settle", reject).await.is(200);
+    greedy.call(&["XTRIM", "team.log", "MAXLEN", "0"]).await.unwrap().number();
+    assert_eq!(http.get("/v1/queues/team.log/g/dead").await.is(200)["dead"], json!([]));
+
+    assert_eq!(other.call(&["ZADD", "team.other", "1", "small"]).await, Some(Value::Number(1)));
+    assert_eq!(greedy.call(&["SET", "team.lock", "token", "NX"]).await.unwrap().text(), "OK");
+    for (freeing, bytes) in [(&["ZPOPMIN", "team.set0", "3"][..], 100_000), (&["DEL", "team.set1"], 1_000_000)] {
+        greedy.call(freeing).await.unwrap();
+        let member = "y".repeat(bytes);
+        let add = ["ZADD", "team.set2", "1", &member];
+        until("there is room again", async || greedy.call(&add).await == Some(Value::Number(1))).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_oldest_results_of_the_user_with_the_most_give_way() {
+    let node = Node::start(&[("limits.memory_bytes", "64MiB")]).await;
+    for (user, topic, count) in [(OTHER, "team.few", 1), (GREEDY, "team.a", 300), (GREEDY, "team.b", 300)] {
+        let client = node.grpc(user).await;
+        client.admin().create_topic(NewTopic::new(topic)).await.unwrap();
+        let producer = client.producer().build();
+        for _ in 0..count {
+            drop(producer.send(topic, Record::new("job")).await.unwrap());
+        }
+        let queue = client.queue(topic, "g");
+        let mut left = count;
+        while left > 0 {
+            let messages = queue.receive(3, TIMEOUT).await.unwrap();
+            left -= messages.len();
+            let ack = || MessageOutcome::AckWithResult { value: vec![b'x'; 64_000].into(), keep_for: TIMEOUT * 100 };
+            let results = queue.settle(messages.iter().map(|it| it.settle(ack()))).await.unwrap();
+            assert!(results.iter().all(Result::is_ok));
+        }
+    }
+    let has_result =
+        async |job: &str| node.http(OTHER).get(&format!("/v1/jobs/{job}")).await.is(200).to_string().len() > 60_000;
+    until("the oldest result is evicted", async || !has_result("team.a/g/0/0").await).await;
+    for job in ["team.few/g/0/0", "team.a/g/0/299", "team.b/g/0/299"] {
+        assert!(has_result(job).await, "{job}");
+    }
 }

@@ -40,6 +40,8 @@ pub struct NodeOptions {
     pub maintenance_pause: Duration,
     /// The operator's settings about consumer groups.
     pub groups: highwater_groups::consumer::Config,
+    /// The budget of [`crate::state_memory`]. Results get half as much again.
+    pub state_memory_bytes: usize,
     /// The bucket for tiered storage and restores.
     pub tier: Option<highwater_tier::Tier>,
     /// The pace of the background check.
@@ -63,6 +65,7 @@ impl NodeOptions {
             catch_up_bytes_per_second: 256 << 20,
             shutdown_grace: Duration::from_secs(30),
             maintenance_pause: Duration::from_secs(5),
+            state_memory_bytes: 1 << 30,
             groups: highwater_groups::consumer::Config {
                 // Kafka waits for 3 s. Late members cost little here: a rebalance does not stop a member that keeps its
                 // partitions.

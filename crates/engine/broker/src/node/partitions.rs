@@ -48,6 +48,7 @@ use crate::restore::LastRecords;
 use crate::router::{OpenPartitions, StoppedReplicas};
 use crate::runtime::blocking;
 use crate::shutdown::Shutdown;
+use crate::state_memory::StateMemory;
 use crate::transactions::Transactions;
 
 /// The maximum number of partitions that are opened or closed concurrently. They wait for the same flush rounds, so
@@ -92,6 +93,7 @@ pub(super) struct PartitionsSpec {
     pub(super) network: PeerNetwork,
     /// The operator's settings about consumer groups.
     pub(super) groups: Config,
+    pub(super) memory: StateMemory,
     pub(super) transactions: Transactions,
     pub(super) readers: TopicReaders,
     pub(super) tier: Option<highwater_tier::Tier>,
@@ -117,6 +119,10 @@ pub(super) struct Partitions {
 }
 
 impl Partitions {
+    pub(super) fn memory(&self) -> StateMemory {
+        self.spec.memory.clone()
+    }
+
     pub(super) const fn tier(&self) -> Option<&highwater_tier::Tier> {
         self.spec.tier.as_ref()
     }

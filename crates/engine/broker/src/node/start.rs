@@ -27,6 +27,7 @@ use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::router::{OpenPartitions, Router};
 use crate::shutdown::Shutdown;
+use crate::state_memory::StateMemory;
 use crate::transactions::Transactions;
 
 /// The parts that exist before the node has a place in a cluster.
@@ -170,6 +171,7 @@ impl Node {
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),
             groups: options.groups,
+            memory: StateMemory::new(options.state_memory_bytes),
             floor_bytes: router.disk_gate().floor_bytes(),
             tier: options.tier.clone(),
             transactions: transactions.clone(),

@@ -96,7 +96,8 @@ impl PartitionHandle {
         Ok(records.first().filter(|record| record.offset < end).map_or(RecordId::MIN, RecordId::of_record))
     }
 
-    /// Writes notes if the `expected` ones are as given. With `needs_room`, a full disk refuses that as it does records.
+    /// Writes notes if the `expected` ones are as given. With `needs_room`, a full disk refuses that as it does records,
+    /// and so does a share of memory that is used up.
     ///
     /// # Errors
     /// [`QueueError`].
@@ -106,8 +107,10 @@ impl PartitionHandle {
         notes: Vec<Note>,
         needs_room: bool,
     ) -> Result<Amended, QueueError> {
+        let mut _reserved = None;
         if needs_room {
             self.check_disk().map_err(|full| QueueError::DiskFull { reason: full.to_string() })?;
+            _reserved = self.memory().reserve(self.notes().growth(&notes))?;
         }
         self.queues.amend(Amendment::Note { expected, notes }).await
     }

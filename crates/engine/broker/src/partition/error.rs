@@ -5,6 +5,7 @@ use highwater_types::{ErrorCode, NodeId, Offset, OffsetRange};
 use super::idempotency_keys::KEYS_MAX;
 use super::producers::SequenceError;
 use crate::disk_gate::NoRoom;
+use crate::state_memory::NoMemory;
 
 /// The reason why a batch was not appended, or may not have been.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +30,9 @@ pub enum AppendError {
         "the partition has reached the limit of {KEYS_MAX} recent idempotency keys: retry later, or add partitions"
     )]
     TooManyKeys,
+    /// There is no memory for a new idempotency key.
+    #[error(transparent)]
+    NoMemory(#[from] NoMemory),
     /// The transaction of the batch is not open here. Nothing was stored. Its coordinator tells a retry why.
     #[error("the transaction of this batch is not open in the partition: send the batch again")]
     NoTransaction,
@@ -72,7 +76,9 @@ impl AppendError {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::NoTransaction | Self::OutOfTurn => ErrorCode::LeaderUnavailable,
             Self::KeyReused => ErrorCode::InvalidRequest,
-            Self::TooManyTransactions | Self::TooManyKeys | Self::NotOpened { .. } => ErrorCode::Overloaded,
+            Self::TooManyTransactions | Self::TooManyKeys | Self::NoMemory(_) | Self::NotOpened { .. } => {
+                ErrorCode::Overloaded
+            }
             Self::Sequence(refusal) => refusal.code(),
             Self::DiskFull { .. } | Self::NoRoom(_) => ErrorCode::DiskFull,
             Self::Stopped => ErrorCode::ShuttingDown,

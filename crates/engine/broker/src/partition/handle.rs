@@ -35,6 +35,7 @@ use crate::disk_gate::{DiskGate, NoRoom};
 use crate::planted::{Bug, is_planted};
 use crate::queues::QueueHandle;
 use crate::raft::{Leadership, Replica, ReplicaStatus};
+use crate::state_memory::Account;
 
 /// A handle to a partition of this node. Cheap to clone; clones use the same partition.
 #[derive(Clone, Debug)]
@@ -72,6 +73,10 @@ impl Deref for PartitionHandle {
 }
 
 impl PartitionHandle {
+    pub(crate) fn memory(&self) -> &Account {
+        &self.reader.memory
+    }
+
     /// Checks whether the disk has room for records of this partition.
     pub(super) fn check_disk(&self) -> Result<(), NoRoom> {
         self.disk_gate.check_topic(super::partition_of(self.reader.log.key()).topic)

@@ -27,6 +27,9 @@ pub(super) const KEYS_MAX: usize = if cfg!(test) { 100 } else { 1_000_000 };
 /// Fewer expired keys than this, which take 10 KiB of a checkpoint, are not worth an entry.
 const EXPIRED_MIN: usize = if cfg!(test) { 10 } else { 256 };
 
+/// The memory of a key, with the spare room of its two tables.
+const KEY_BYTES: usize = 112;
+
 const FORMAT: u8 = 1;
 /// The size of the payload of a key's entry.
 pub(super) const ENTRY_BYTES: usize = 1 + 16 + 8 + 8 + 4;
@@ -163,6 +166,16 @@ impl IdempotencyKeys {
     pub(super) fn has_room(&self, key: IdempotencyKey, now: Timestamp) -> bool {
         let keys = if key.is_brief() { &self.brief } else { &self.lasting };
         keys.stored.len() < KEYS_MAX || keys.may_forget_oldest(now)
+    }
+
+    /// Returns the memory of the keys.
+    pub(super) fn bytes(&self) -> usize {
+        (self.lasting.stored.len() + self.brief.stored.len()) * KEY_BYTES
+    }
+
+    /// Returns the memory that a new key adds: none if it makes the table forget another.
+    pub(super) fn growth(&self, now: Timestamp) -> usize {
+        if self.lasting.may_forget_oldest(now) || self.brief.may_forget_oldest(now) { 0 } else { KEY_BYTES }
     }
 
     /// Returns whether the table is so large that its keys should not outlast their time.

@@ -89,6 +89,7 @@ pub use self::writer::{Conditions, FirstSequence, Room};
 use crate::clock::Clock;
 use crate::queues::{Activity, QueueHandle, QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
+use crate::state_memory::Account;
 
 /// The longest time that a stopping partition waits for its batches in flight.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,6 +118,8 @@ pub struct PartitionSpec {
     /// The limit on reads that wait for the disk, shared by all partitions of the node.
     pub cold_reads: ColdReads,
     pub readers: TopicReaders,
+    /// Counts its state against the budgets of the node.
+    pub memory: Account,
 }
 
 /// A running partition. Its owner stops it; everything else uses a [`Partition::handle`].
@@ -148,7 +151,7 @@ impl Partition {
         let deleted_below = DeletedBelow::default();
         let state = PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits);
         let open_since = OpenSince::new(clock.clone());
-        let state = state.named(&name).timed(open_since.clone());
+        let state = state.named(&name).timed(open_since.clone()).counted(spec.memory.clone());
         let (keys, transactions, gaps) = (state.keys(), state.transactions(), state.gaps());
         let catalog = state.catalog();
         let replica = Replica::open(ReplicaSpec {
@@ -174,6 +177,7 @@ impl Partition {
             catalog,
             leadership: replica.leadership(),
             cold: cold_reads,
+            memory: spec.memory,
             warm: warm::Warm::new(clock.clone()),
             stop: stop.clone(),
         };

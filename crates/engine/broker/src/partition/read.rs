@@ -26,6 +26,7 @@ use crate::planted::{Bug, is_planted};
 use crate::queues::SharedQueues;
 use crate::raft::{Leadership, ReadBarrierError, Replica};
 use crate::runtime::blocking;
+use crate::state_memory::Account;
 
 /// The size of the further reads with which a read gets past batches that compaction has emptied.
 const SKIPPED_BYTES: usize = 256 * 1024;
@@ -148,6 +149,7 @@ pub(crate) struct Reader {
     pub(super) catalog: SharedCatalog,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) cold: ColdReads,
+    pub(crate) memory: Account,
     pub(super) warm: super::warm::Warm,
     pub(super) stop: CancellationToken,
 }

@@ -45,6 +45,7 @@ use crate::decisions::SharedImage;
 use crate::planted::{self, Site};
 use crate::queues::SharedQueues;
 use crate::raft::{ApplyError, GroupState, RestoreError};
+use crate::state_memory::{Account, Part};
 
 /// The producer table, shared by the state machine, which changes it, and the writer, which reads it.
 ///
@@ -94,6 +95,7 @@ pub(super) struct PartitionState {
     open_since: Option<OpenSince>,
     /// The partition's name in log messages.
     name: String,
+    memory: Account,
     limits: ProducerLimits,
 }
 
@@ -114,6 +116,7 @@ impl PartitionState {
             catalog: SharedCatalog::default(),
             open_since: None,
             name: String::new(),
+            memory: Account::default(),
             limits,
         }
     }
@@ -140,6 +143,15 @@ impl PartitionState {
 
     pub(super) fn timed(self, open_since: OpenSince) -> Self {
         Self { open_since: Some(open_since), ..self }
+    }
+
+    pub(super) fn counted(self, memory: Account) -> Self {
+        Self { memory, ..self }
+    }
+
+    fn count(&self, queues: &QueuesImage) {
+        self.memory.set(Part::Kept, queues.kept_bytes());
+        self.memory.set(Part::Results, queues.result_bytes());
     }
 
     /// Splits off the gaps.
@@ -247,13 +259,16 @@ impl GroupState for PartitionState {
             EntryKind::IdempotencyKey => {
                 let unknown = || fails("unknown format of an idempotency key; upgrade highwater".to_owned());
                 let key = KeyEntry::decode(&mut entry.payload.as_ref()).ok_or_else(unknown)?;
-                self.keys.lock().apply_key(entry.id.term, key);
+                let mut keys = self.keys.lock();
+                keys.apply_key(entry.id.term, key);
+                self.memory.set(Part::Keys, keys.bytes());
             }
             EntryKind::GroupDelta => {
                 let records = record::decode(&entry.payload).map_err(|error| fails(error.to_string()))?;
                 let mut queues = self.queues.lock();
                 if queues.replay_entry(entry.id.index, &records) {
                     queues.count_saved_in_log(entry.base_offset, &records);
+                    self.count(&queues);
                 }
                 if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
                     self.deleted_below.follow(queues.erased());
@@ -302,6 +317,10 @@ impl GroupState for PartitionState {
         out.freeze()
     }
 
+    fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let fails = |reason: String| RestoreError { reason };
         let ends_early = || fails("the state of the partition is truncated".to_owned());
@@ -322,6 +341,8 @@ impl GroupState for PartitionState {
         *self.producers.lock() = table;
         planted::pass(Site::LoadState, &self.name);
         self.deleted_below.follow(queues.erased());
+        self.count(&queues);
+        self.memory.set(Part::Keys, keys.bytes());
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;
         *self.gaps.lock() = gaps;

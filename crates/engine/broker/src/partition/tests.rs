@@ -67,6 +67,7 @@ impl Running {
             producers: ProducerLimits::default(),
             cold_reads,
             readers: Default::default(),
+            memory: Default::default(),
         };
         let partition = Partition::open(spec).await.unwrap();
         let handle = partition.handle();

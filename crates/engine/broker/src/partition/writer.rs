@@ -61,6 +61,7 @@ use crate::raft::{
     Appended, Committed, InFlightProposals, Leadership, Proposal, ProposalGuard, ProposeError, ProposeTicket, Replica,
 };
 use crate::runtime::gather;
+use crate::state_memory::Account;
 
 /// The capacity of the writer's queue, and the most batches that it takes from the queue at once.
 const QUEUE_BATCHES_MAX: usize = 256;
@@ -128,6 +129,7 @@ pub(super) struct Writer {
     election: Election,
     producers: SharedProducers,
     keys: SharedKeys,
+    memory: Account,
     transactions: SharedTransactions,
     queue: mpsc::Receiver<Box<Append>>,
     stop: CancellationToken,
@@ -194,6 +196,7 @@ impl Writer {
             clock,
             producers,
             keys,
+            memory: reader.memory.clone(),
             transactions: reader.transactions.clone(),
             queue,
             stop: reader.stop.clone(),

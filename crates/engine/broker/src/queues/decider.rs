@@ -286,6 +286,7 @@ impl Decider for QueueGroups {
         for reply in batch.on_commit.created {
             let _gone = reply.send(Ok(true));
         }
+        state.amendments.iter_mut().for_each(|leader| leader.committed(batch.on_commit.amended.len(), &image));
         for (reply, answer) in batch.on_commit.amended {
             let _gone = reply.send(Ok(answer));
         }

@@ -4,6 +4,7 @@ use highwater_groups::queue::GroupId;
 use highwater_types::{ErrorCode, NodeId};
 
 use crate::decisions::{Refusal, leader_hint};
+use crate::state_memory::NoMemory;
 
 /// The reason why a queue did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +24,8 @@ pub enum QueueError {
         /// The error of the disk.
         reason: String,
     },
+    #[error(transparent)]
+    NoMemory(#[from] NoMemory),
     /// The file of an idle log cannot be opened again. The request was not carried out.
     #[error("{reason}")]
     NotOpened {
@@ -67,7 +70,7 @@ impl QueueError {
             Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
             Self::Standby => ErrorCode::InvalidRequest,
             Self::Config { .. } => ErrorCode::InvalidConfig,
-            Self::TooManyGroups { .. } => ErrorCode::GroupLimit,
+            Self::TooManyGroups { .. } | Self::NoMemory(_) => ErrorCode::GroupLimit,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         }
     }

@@ -117,6 +117,7 @@ impl QueueHandle {
         mut room: usize,
     ) -> Result<usize, RetainError> {
         let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut reserved = Vec::new();
         for record in reader.records(offsets).await? {
             let offset = record.offset;
             let record = match to_bytes(&record) {
@@ -134,7 +135,13 @@ impl QueueHandle {
             if bytes > 0 && bytes + record.len() > limits::REQUEST_RETAINED_BYTES_MAX {
                 self.ask(group, Command::Retain { records: std::mem::take(&mut records) }).await?;
                 bytes = 0;
+                reserved.clear();
             }
+            let Ok(memory) = reader.memory.reserve(record.len()) else {
+                room = 0;
+                break;
+            };
+            reserved.push(memory);
             (room, bytes) = (left, bytes + record.len());
             records.push((offset, record));
         }

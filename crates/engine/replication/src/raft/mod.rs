@@ -29,6 +29,7 @@ mod admission;
 mod campaigns;
 mod catch_up;
 mod checkpoint;
+mod checkpoint_memory;
 mod coalesced_heartbeats;
 mod codec;
 mod config;

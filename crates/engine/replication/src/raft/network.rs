@@ -14,6 +14,7 @@ use highwater_types::FeatureLevel;
 
 pub(crate) use self::client::{GroupNetwork, ReplicaClient};
 use super::catch_up::CatchUp;
+use super::checkpoint_memory::CheckpointMemory;
 use super::raft_groups::RaftGroups;
 use super::voting::Voting;
 use crate::clock::Clock;
@@ -30,6 +31,7 @@ pub struct PeerNetwork {
     voting: Voting,
     /// Set while the partitions leave their regular checkpoints to [`PeerNetwork::share_checkpoints`].
     pub(super) shares_checkpoints: Arc<AtomicBool>,
+    pub(super) checkpoint_memory: CheckpointMemory,
 }
 
 impl PeerNetwork {
@@ -50,6 +52,7 @@ impl PeerNetwork {
             disk_gate,
             voting,
             shares_checkpoints: Arc::default(),
+            checkpoint_memory: CheckpointMemory::new(),
         }
     }
 

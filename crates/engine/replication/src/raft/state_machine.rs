@@ -67,6 +67,11 @@ pub trait GroupState: Send + Sync + 'static {
     /// Encodes the state for a checkpoint or a snapshot. The bytes begin with a version of their own.
     fn encode(&self) -> Bytes;
 
+    /// Returns roughly the size of the parts of the state that can be large. Large states take turns with their checkpoints.
+    fn bytes(&self) -> usize {
+        0
+    }
+
     /// Replaces the state by the one that [`GroupState::encode`] wrote. Empty bytes stand for the state before the
     /// first entry.
     ///
@@ -154,6 +159,10 @@ impl StateMachine {
         let prepared = self.writer.prepare(&self.at);
         self.at.state = Bytes::new();
         prepared
+    }
+
+    pub(super) fn state_bytes(&self) -> usize {
+        self.state.bytes()
     }
 
     pub(super) fn note_checkpoint(&mut self, applied: Option<EntryId>) {

@@ -35,6 +35,12 @@ impl Log {
         Ok(sealed.map(|sealed| sealed.payload))
     }
 
+    /// Returns the size of the checkpoint's file; `None` if it is missing, or [`Log::read_checkpoint`] would fail too. Blocks.
+    pub fn checkpoint_bytes(&self) -> Option<usize> {
+        let file = self.inner.disk.open_read_only(&self.checkpoint_path()).ok()?;
+        usize::try_from(file.size().ok()?).ok()
+    }
+
     /// Returns the path of the checkpoint, which need not exist, for error messages.
     pub fn checkpoint_path(&self) -> PathBuf {
         self.inner.dir.join(CHECKPOINT)

@@ -1,5 +1,7 @@
 //! What frameworks need beside streams: the lock of redis-py for Taskiq, and a small sorted set for the delays of Symfony Messenger.
 
+use highwater_service::ApiError;
+use highwater_types::ErrorCode;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use super::Call;
@@ -19,6 +21,11 @@ fn is_known(hash: &[u8]) -> bool {
     hash.eq_ignore_ascii_case(UNLOCK_SCRIPT.as_bytes())
 }
 
+/// Words a share of memory that is used up as Redis does its `maxmemory`.
+fn or_no_memory(error: ApiError) -> Error {
+    if error.code == ErrorCode::GroupLimit { Error::new(format!("OOM {error}")) } else { error.into() }
+}
+
 /// Carries out `SET` with `NX`.
 pub(super) async fn lock(mut call: Call<'_>) -> Result<()> {
     let (key, token, mut is_lock, mut ms) = (call.args.word()?, call.args.word()?, false, None);
@@ -34,7 +41,7 @@ pub(super) async fn lock(mut call: Call<'_>) -> Result<()> {
         }
     }
     let stream = is_lock.then(|| call.stream(key)).ok_or_else(unsupported)??;
-    match stream.lock(call.args.shared(token), ms).await? {
+    match stream.lock(call.args.shared(token), ms).await.map_err(or_no_memory)? {
         true => call.reply().ok(),
         false => call.reply().null(),
     };
@@ -94,7 +101,7 @@ pub(super) async fn insert(mut call: Call<'_>) -> Result<()> {
     while let Some((number, member)) = call.args.next().zip(call.args.next()) {
         members.push((score(number).ok_or("ERR value is not a valid float")?, call.args.shared(member)));
     }
-    let count = call.stream(key)?.insert_members(members, keeps_scores).await?;
+    let count = call.stream(key)?.insert_members(members, keeps_scores).await.map_err(or_no_memory)?;
     call.reply().integer(count);
     Ok(())
 }

@@ -1,14 +1,14 @@
-//! Decides the changes of a partition that concern no single queue group: erasing records, and writing notes. They need
-//! feature level 18.
+//! Decides the changes of a partition that concern no single queue group: erasing records, writing notes, and evicting
+//! results. The first two need feature level 18.
 //!
 //! Invariant: each decision has a record, and its answer waits for that. So an answer may rest on the decisions in flight.
 
-use highwater_types::{Holes, Offset, OffsetRange};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
 use super::erased::{Erased, Erasure};
 use super::notes::{Note, Notes};
 use super::record::{Change, QueueRecord};
-use super::{Command, Queue, QueuesImage, TrimCause, limits};
+use super::{Command, GroupId, Queue, QueuesImage, TrimCause, limits, results};
 
 /// A request to change a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub enum Amendment {
     },
     /// Writes notes if the `expected` ones are as given.
     Note { expected: Vec<Note>, notes: Vec<Note> },
+    /// Evicts the results of all queue groups that expire up to a time. `group` is any one that exists.
+    Evict { group: GroupId, through: Timestamp },
 }
 
 /// The answer to an [`Amendment`].
@@ -44,16 +46,30 @@ pub enum Amended {
 pub struct Amendments {
     erased: Erased,
     notes: Notes,
+    /// The number of decisions that are not committed.
+    in_flight: usize,
 }
 
 impl Amendments {
     /// The image must include every amendment that was decided before.
     pub fn new(image: &QueuesImage) -> Self {
-        Self { erased: Erased::clone(image.erased()), notes: image.notes().clone() }
+        Self { erased: Erased::clone(image.erased()), notes: image.notes().clone(), in_flight: 0 }
+    }
+
+    /// Notes that the image includes so many further decisions. Once it includes all, the two share their memory again.
+    pub fn committed(&mut self, count: usize, image: &QueuesImage) {
+        self.in_flight = self.in_flight.saturating_sub(count);
+        if count > 0 && self.in_flight == 0 {
+            self.notes = image.notes().clone();
+        }
     }
 
     pub fn decide(&mut self, amendment: Amendment) -> (QueueRecord, Amended) {
+        self.in_flight += 1;
         let decided = match amendment {
+            Amendment::Evict { group, through } => {
+                return (QueueRecord { group, change: results::eviction(through) }, Amended::Noted);
+            }
             Amendment::Erase { erasure, log_start, holes } => self.erase(erasure, log_start, &holes),
             Amendment::Note { expected, notes } => self.note(&expected, notes),
         };
@@ -144,6 +160,19 @@ mod tests {
         assert_eq!((image.erased().below(), image.erased().ranges().len()), (offset(4), 1));
         assert_eq!(amend(&mut leader, &mut image, erase(9, &[])), erased(4, vec![]));
         assert!(image.erased().ranges().is_empty());
+    }
+
+    #[test]
+    fn the_leader_keeps_a_copy_of_notes_only_while_decisions_are_in_flight() {
+        let mut image = QueuesImage::default();
+        let mut leader = Amendments::new(&image);
+        let write = |key| Amendment::Note { expected: vec![], notes: vec![(Bytes::from(key), Some("x".into()))] };
+        for (decided, _) in ["a", "b"].map(|key| leader.decide(write(key))) {
+            image.replay(&record::decode(&record::encode(&[decided])).unwrap()[0]);
+            leader.committed(1, &image);
+            assert!(leader.notes.get(b"b").is_some());
+        }
+        assert_eq!(leader.notes.get(b"a").unwrap().as_ptr(), image.notes().get(b"a").unwrap().as_ptr());
     }
 
     #[test]

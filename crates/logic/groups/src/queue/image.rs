@@ -21,7 +21,9 @@ mod deleted;
 mod endings;
 mod entries;
 mod mark;
+mod memory;
 mod reopen;
+mod retained;
 mod saved_in_log;
 mod snapshot;
 
@@ -48,6 +50,7 @@ use crate::transaction::{Transaction, TransactionalId};
 use deleted::Deleted;
 use endings::Endings;
 use entries::Entries;
+use retained::Retained;
 
 /// The committed state of one queue: one queue group of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,8 +60,7 @@ pub struct Queue {
     /// The done messages above `start`; never includes `start` itself.
     done: RangeSet,
     entries: Entries,
-    /// The records of unfinished messages that the log has lost, or is about to lose.
-    retained: BTreeMap<Offset, Bytes>,
+    retained: Retained,
     pause: Option<Pause>,
     acked: u64,
     dropped: u64,
@@ -126,7 +128,7 @@ impl Queue {
 
     /// Returns the total size of the retained records in bytes.
     pub fn retained_bytes(&self) -> usize {
-        self.retained.values().map(Bytes::len).sum()
+        self.retained.bytes
     }
 
     /// Returns the dead messages below an offset whose records would be lost if the log began there.

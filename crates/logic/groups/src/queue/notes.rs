@@ -35,10 +35,15 @@ impl Notes {
         self.bytes
     }
 
+    /// Returns how much more memory they take after these changes.
+    pub fn growth(&self, notes: &[Note]) -> usize {
+        let added: usize = notes.iter().map(|(key, value)| weight(key, value.as_ref())).sum();
+        added.saturating_sub(notes.iter().map(|(key, _)| weight(key, self.get(key))).sum())
+    }
+
     pub(super) fn apply(&mut self, notes: &[Note]) {
         for (key, value) in notes {
-            let weight = |value: Option<&Bytes>| value.map_or(0, |value| OVERHEAD_BYTES + key.len() + value.len());
-            self.bytes = self.bytes + weight(value.as_ref()) - weight(self.get(key));
+            self.bytes = self.bytes + weight(key, value.as_ref()) - weight(key, self.get(key));
             match value {
                 Some(value) => self.values.insert_mut(key.clone(), value.clone()),
                 None => _ = self.values.remove_mut(key),
@@ -50,6 +55,10 @@ impl Notes {
     pub fn to_changes(&self) -> Vec<Note> {
         self.values.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect()
     }
+}
+
+fn weight(key: &[u8], value: Option<&Bytes>) -> usize {
+    value.map_or(0, |value| OVERHEAD_BYTES + key.len() + value.len())
 }
 
 impl Field for Notes {

@@ -11,10 +11,13 @@ use highwater_types::wire::{DecodeError, Field as _, Fields};
 use highwater_types::{Offset, Timestamp, message};
 
 use super::limits::RESULTS_BYTES_MAX;
+use super::record::Change;
 use crate::consumer::ids::GroupId;
 
 /// The memory that a result takes beside its texts.
 const OVERHEAD_BYTES: usize = 256;
+/// An offset that no log reaches.
+const NO_MESSAGE: Offset = Offset::MAX;
 
 /// What a worker made of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +58,27 @@ impl Results {
         self.insert(key, acked_at.plus_ms(result.keep_ms), result);
     }
 
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the expiry and the group of the last result that has to give way for the others to fit into `bytes_max`.
+    pub(super) fn last_beyond(&self, bytes_max: usize) -> Option<(Timestamp, &GroupId)> {
+        let mut left = self.bytes;
+        let mut last = None;
+        for (expires_at, key) in &self.by_expiry {
+            if left <= bytes_max {
+                break;
+            }
+            left -= weight_bytes(key, &self.by_message.get(key)?.1);
+            // What an eviction leaves behind is no reason for the next one.
+            if key.1 != NO_MESSAGE {
+                last = Some((*expires_at, &key.0));
+            }
+        }
+        last
+    }
+
     /// Returns the results that others lack, each with the time of its ack.
     pub(super) fn beyond<'a>(
         &'a self,
@@ -85,6 +109,13 @@ impl Results {
     }
 }
 
+/// Returns the change that evicts the results which expire up to a time. It is an empty result that was acked at that time, so
+/// that every release with results applies it in the same way.
+pub(super) fn eviction(through: Timestamp) -> Change {
+    let result = MessageResult { value: Bytes::new(), content_type: String::new(), keep_ms: 0 };
+    Change::ResultKept { offset: NO_MESSAGE, result, at: through }
+}
+
 fn weight_bytes((group, _): &Key, result: &MessageResult) -> usize {
     OVERHEAD_BYTES + group.as_str().len() + result.value.len() + result.content_type.len()
 }
@@ -105,7 +136,8 @@ pub(super) fn read(fields: &Fields<'_>, number: u32) -> Result<Arc<Results>, Dec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queue::{Change, QueueConfig, QueueRecord, QueuesImage, record};
+    use crate::queue::amendment::Amendments;
+    use crate::queue::{QueueConfig, QueueRecord, QueuesImage, record};
 
     fn group() -> GroupId {
         GroupId::new("pdf").unwrap()
@@ -140,6 +172,18 @@ mod tests {
         assert_eq!([9, 10, 20].map(|now_ms| kept(&restored, now_ms)), [vec![0, 1], vec![1], vec![]]);
         replay(&mut restored, Change::Deleted);
         assert_eq!(restored, QueuesImage::default());
+    }
+
+    #[test]
+    fn an_eviction_takes_the_results_that_expire_first_and_is_not_repeated() {
+        let mut image = with_results(&[(9_000, 30), (9_000, 10), (9_000, 20)]);
+        for (bytes_max, left) in [(20_000, vec![0, 2]), (0, vec![])] {
+            let (decided, _) = Amendments::new(&image).decide(image.eviction_to(bytes_max).unwrap());
+            replay(&mut image, decided.change);
+            assert_eq!(kept(&image, 0), left);
+            assert_eq!(image.eviction_to(bytes_max), None);
+            assert_eq!(QueuesImage::from_bytes(&image.to_bytes()).unwrap(), image);
+        }
     }
 
     #[test]

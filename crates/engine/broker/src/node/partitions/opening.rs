@@ -194,6 +194,7 @@ impl Partitions {
             producers: ProducerLimits::default(),
             cold_reads: self.cold_reads.clone().with_tier(tier),
             readers: self.spec.readers.clone(),
+            memory: self.spec.memory.account(topic.holder()),
             network: self.spec.network.clone(),
         })
         .await

@@ -55,6 +55,7 @@ impl Three {
                 producers: ProducerLimits::default(),
                 cold_reads: ColdReads::new(2),
                 readers: Default::default(),
+                memory: Default::default(),
             };
             let partition = Partition::open(spec).await.unwrap();
             let handle = partition.handle();

@@ -38,7 +38,7 @@ impl Writer {
         match stored.or_else(in_flight) {
             Some((earlier, place)) if earlier == key => Ok(Some(place)),
             Some(_) => Err(AppendError::KeyReused),
-            None if table.has_room(key, now) => Ok(None),
+            None if table.has_room(key, now) => Ok(self.memory.check(table.growth(now)).map(|()| None)?),
             None => Err(AppendError::TooManyKeys),
         }
     }

@@ -129,15 +129,24 @@ impl Replica {
         })
     }
 
-    async fn checkpoint_if(
+    pub(super) async fn checkpoint_if(
         &self,
         is_due: impl FnOnce(&StateMachine) -> bool + Send + 'static,
     ) -> Result<(), ReplicaError> {
-        let written = self.raft_group().inbox.with_machine(|machine| is_due(machine).then(|| machine.checkpoint()));
-        match written.await.map_err(|fatal| self.raft_error(&fatal))? {
-            Some(written) => written.await.map_err(|reason| self.checkpoint_error(reason)),
-            None => Ok(()),
-        }
+        let inbox = &self.raft_group().inbox;
+        let memory = self.0.network.checkpoint_memory.clone();
+        let at_once = inbox.with_machine(move |machine| {
+            is_due(machine).then(|| memory.try_take(machine.state_bytes()).map(|permit| (machine.checkpoint(), permit)))
+        });
+        let (written, _permit) = match at_once.await.map_err(|fatal| self.raft_error(&fatal))? {
+            None => return Ok(()),
+            Some(Ok(begun)) => begun,
+            Some(Err(bytes)) => {
+                let permit = self.0.network.checkpoint_memory.take(bytes).await;
+                (inbox.with_machine(StateMachine::checkpoint).await.map_err(|fatal| self.raft_error(&fatal))?, permit)
+            }
+        };
+        written.await.map_err(|reason| self.checkpoint_error(reason))
     }
 
     async fn on_log(&self, work: impl FnOnce() -> Result<(), LogError> + Send + 'static) -> Result<(), ReplicaError> {

@@ -13,7 +13,6 @@ use tokio_util::task::TaskTracker;
 use super::scoped_state::ScopedState;
 use super::{Inner, Replica, ReplicaError};
 use crate::clock::Clock;
-use crate::raft::checkpoint::{self, CheckpointError};
 use crate::raft::damage::DamageHandler;
 use crate::raft::driver::{Driver, RunningCore};
 use crate::raft::inbox::Inbox;
@@ -27,7 +26,7 @@ use crate::raft::state_machine::{GroupState, StateMachine};
 use crate::raft::supervisor::{Leadership, Supervisor};
 use crate::raft::types::raft_node;
 use crate::raft::view::SharedView;
-use crate::runtime::{PanicScope, blocking};
+use crate::runtime::PanicScope;
 
 /// The parts of a replica.
 pub struct ReplicaSpec {
@@ -64,13 +63,12 @@ impl Replica {
 
         let scope = PanicScope::current().unwrap_or_default();
         let state = Box::new(ScopedState { state, scope: scope.clone() });
-        let loading = log.clone();
-        let loaded = blocking(move || checkpoint::load(&loading)).await.unwrap_or(Err(CheckpointError::Interrupted));
-        let at = loaded.map_err(checkpoint_failed)?;
+        let (at, memory) = network.checkpoint_memory.load(&log).await.map_err(checkpoint_failed)?;
         let (committed_marks, committed) = watch::channel(at.next_offset);
         let (installed, tasks, stop) = (Installed::default(), TaskTracker::new(), CancellationToken::new());
         let machine = StateMachine::new(log.clone(), state, at, committed_marks, installed.clone(), tasks.token());
         let machine = Box::new(machine.map_err(checkpoint_failed)?.stopped_by(stop.clone()));
+        drop(memory);
         let saved = machine.saved();
         let peers = network.of_group(key);
         let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed.clone(), tasks.token());

@@ -31,6 +31,10 @@ impl GroupState for ScopedState {
         }
     }
 
+    fn bytes(&self) -> usize {
+        self.state.bytes()
+    }
+
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let restored = self.scope.call(|| self.state.restore(bytes));
         let restored = restored.unwrap_or_else(|| Err(RestoreError { reason: PANICKED.to_owned() }));

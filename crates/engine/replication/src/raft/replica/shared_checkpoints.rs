@@ -3,6 +3,7 @@
 //! Invariant: a replica skips its regular checkpoint only if the next shared write includes it. After that write has
 //! failed, each replica writes its own again, and reports the error.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -42,7 +43,7 @@ impl PeerNetwork {
                 && !ahead.is_empty()
                 && let Err(error) = write_together(&ahead, flusher).await
             {
-                tracing::debug!(error = &error as &dyn std::error::Error, "checkpoints are written one by one");
+                tracing::debug!(error = &*error as &dyn Error, "checkpoints are written one by one");
                 self.shares_checkpoints.store(false, Ordering::Relaxed);
             } else {
                 self.shares_checkpoints.store(are_many, Ordering::Relaxed);
@@ -51,19 +52,32 @@ impl PeerNetwork {
     }
 }
 
-async fn write_together(replicas: &[Replica], flusher: Arc<Flusher>) -> Result<(), CheckpointError> {
-    let inboxes = || replicas.iter().map(|replica| &replica.raft_group().inbox);
-    let answers = join_all(inboxes().map(|inbox| inbox.with_machine(StateMachine::prepare_checkpoint))).await;
-    // A replica that has stopped has written its last checkpoint itself.
-    let (covered, prepared): (Vec<_>, Vec<Prepared>) = inboxes()
-        .zip(answers)
-        .filter_map(|(inbox, answer)| answer.ok().map(|prepared| ((inbox, prepared.applied), prepared)))
-        .unzip();
+async fn write_together(replicas: &[Replica], flusher: Arc<Flusher>) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let answers = join_all(replicas.iter().map(|replica| {
+        let memory = replica.0.network.checkpoint_memory.clone();
+        replica.raft_group().inbox.with_machine(move |machine| {
+            memory.try_take(machine.state_bytes()).map(|permit| (machine.prepare_checkpoint(), permit))
+        })
+    }));
+    let mut covered = Vec::new();
+    let mut prepared = Vec::new();
+    let mut without_memory = Vec::new();
+    for (replica, answer) in replicas.iter().zip(answers.await) {
+        match answer {
+            Ok(Ok((one, permit))) => {
+                covered.push((&replica.raft_group().inbox, one.applied, permit));
+                prepared.push(one);
+            }
+            Ok(Err(_)) => without_memory.push(replica.checkpoint_if(StateMachine::has_news)),
+            // It has written its last checkpoint itself.
+            Err(_stopped) => {}
+        }
+    }
     blocking(move || Prepared::write_together(&prepared, &flusher))
         .await
         .map_err(|_| CheckpointError::Interrupted)??;
-    for (inbox, applied) in covered {
+    for (inbox, applied, _permit) in covered {
         inbox.notify(Input::Machine(Box::new(move |machine| machine.note_checkpoint(applied))));
     }
-    Ok(())
+    Ok(join_all(without_memory).await.into_iter().collect::<Result<(), _>>()?)
 }

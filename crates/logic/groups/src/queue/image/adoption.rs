@@ -93,7 +93,7 @@ impl Queue {
 
     pub(super) fn adopt(&mut self, outline: &Self) {
         let Self { entries, mut retained, .. } = std::mem::replace(self, outline.outline());
-        retained.retain(|offset, _| !self.is_done(*offset));
+        retained.retain(|offset| !self.is_done(offset));
         let mut by_offset = entries.by_offset;
         by_offset.retain(|offset, _| !self.is_done(*offset));
         self.entries = Entries { dead: by_offset.values().filter(|entry| entry.is_dead()).count(), by_offset };

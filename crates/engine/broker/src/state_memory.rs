@@ -1,0 +1,170 @@
+//! The budgets for what the partitions of a node store and also hold in memory. The reasons are in `docs/adr/175`.
+//!
+//! Every replica reports what it has applied, whatever the budget says. Only a leader refuses more, or evicts results.
+
+mod results;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use highwater_metadata::TopicHolder;
+use highwater_types::shares::may_hold;
+use tokio::sync::Notify;
+
+/// A topic's holder has used up its share. Nothing was stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{0} has used up its share of the memory for sorted sets, locks, idempotency keys and saved messages; remove some of \
+     them, or raise limits.memory_bytes"
+)]
+pub struct NoMemory(TopicHolder);
+
+/// The budgets of one node. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub(crate) struct StateMemory(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    /// The limit for all but the results.
+    total: usize,
+    held: Mutex<Held>,
+    result_bytes: AtomicUsize,
+    has_surplus_results: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Held {
+    by_holder: BTreeMap<TopicHolder, usize>,
+    /// Their sum, without what any of them has beyond the largest share. Otherwise a holder that has got more from an earlier
+    /// release, or from other leaders, would leave nothing to the others.
+    counted: usize,
+}
+
+impl Held {
+    fn of(&self, holder: &TopicHolder) -> usize {
+        self.by_holder.get(holder).copied().unwrap_or(0)
+    }
+
+    fn replace(&mut self, holder: &TopicHolder, old: usize, new: usize, total: usize) {
+        let share_max = total - total / 20;
+        let before = self.of(holder);
+        let after = before + new - old;
+        self.counted = self.counted + after.min(share_max) - before.min(share_max);
+        if after == 0 {
+            self.by_holder.remove(holder);
+        } else {
+            self.by_holder.insert(holder.clone(), after);
+        }
+    }
+}
+
+impl StateMemory {
+    pub(crate) fn new(total: usize) -> Self {
+        let result_bytes = AtomicUsize::new(0);
+        Self(Arc::new(Shared { total, held: Mutex::default(), result_bytes, has_surplus_results: Notify::new() }))
+    }
+
+    /// Returns the account for one replica of a topic of this holder.
+    pub(crate) fn account(&self, holder: TopicHolder) -> Account {
+        Account(Some(Arc::new(self.charge(holder))))
+    }
+
+    fn charge(&self, holder: TopicHolder) -> Charge {
+        Charge { memory: self.clone(), holder, parts: Default::default() }
+    }
+
+    fn held(&self) -> MutexGuard<'_, Held> {
+        self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A part of the state of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part {
+    /// Notes and retained records.
+    Kept,
+    Keys,
+    Results,
+}
+
+const PARTS: [Part; 3] = [Part::Kept, Part::Keys, Part::Results];
+
+/// Memory that counts against a holder until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    memory: StateMemory,
+    holder: TopicHolder,
+    parts: [AtomicUsize; PARTS.len()],
+}
+
+impl Charge {
+    const fn part(&self, part: Part) -> &AtomicUsize {
+        let [kept, keys, results] = &self.parts;
+        match part {
+            Part::Kept => kept,
+            Part::Keys => keys,
+            Part::Results => results,
+        }
+    }
+
+    fn set(&self, part: Part, bytes: usize) {
+        let old = self.part(part).swap(bytes, Ordering::Relaxed);
+        if old == bytes {
+            return;
+        }
+        match part {
+            Part::Results => self.memory.replace_results(old, bytes),
+            Part::Kept | Part::Keys => self.memory.held().replace(&self.holder, old, bytes, self.memory.0.total),
+        }
+    }
+
+    /// Returns the locked accounts if the holder may have so many more bytes.
+    fn admit(&self, bytes: usize) -> Result<MutexGuard<'_, Held>, NoMemory> {
+        let held = self.memory.held();
+        if bytes > 0 && !may_hold(held.of(&self.holder) + bytes, held.counted + bytes, self.memory.0.total) {
+            return Err(NoMemory(self.holder.clone()));
+        }
+        Ok(held)
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        PARTS.into_iter().for_each(|part| self.set(part, 0));
+    }
+}
+
+/// What one replica holds. The default has no limit. Cheap to clone; clones share state.
+#[derive(Clone, Debug, Default)]
+pub struct Account(Option<Arc<Charge>>);
+
+impl Account {
+    /// Reports the size of a part. Only the state machine calls it.
+    pub(crate) fn set(&self, part: Part, bytes: usize) {
+        if let Some(charge) = &self.0 {
+            charge.set(part, bytes);
+        }
+    }
+
+    /// Returns the size of all parts.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.iter().flat_map(|charge| &charge.parts).map(|bytes| bytes.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Checks that the share has room for something that is too small to be worth a reservation.
+    pub(crate) fn check(&self, bytes: usize) -> Result<(), NoMemory> {
+        self.0.iter().try_for_each(|charge| charge.admit(bytes).map(drop))
+    }
+
+    /// Takes the room for a change. The caller keeps it until the change is applied or has failed.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Option<Charge>, NoMemory> {
+        let Some(own) = &self.0 else { return Ok(None) };
+        own.admit(bytes)?.replace(&own.holder, 0, bytes, own.memory.0.total);
+        let reserved = own.memory.charge(own.holder.clone());
+        reserved.part(Part::Kept).store(bytes, Ordering::Relaxed);
+        Ok(Some(reserved))
+    }
+}

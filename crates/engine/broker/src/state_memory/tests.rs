@@ -1,0 +1,32 @@
+//! The shares of holders, and whose results give way.
+
+use super::*;
+
+fn accounts<const N: usize>(users: [&str; N]) -> [Account; N] {
+    let memory = StateMemory::new(2_000);
+    users.map(|name| memory.account(TopicHolder::User(name.into())))
+}
+
+#[test]
+fn the_partitions_and_the_changes_in_flight_of_a_user_have_one_share() {
+    let [first, second, other] = accounts(["greedy", "greedy", "other"]);
+    first.set(Part::Keys, 1_000);
+    let reserved = second.reserve(900).unwrap();
+    assert!(first.reserve(1).is_err());
+    assert!(other.check(95).is_ok() && other.check(96).is_err());
+    drop((first, reserved));
+    assert!(second.check(1_900).is_ok());
+}
+
+#[test]
+fn a_user_that_has_more_than_the_total_leaves_room_and_may_change_what_does_not_grow() {
+    let [greedy, other] = accounts(["greedy", "other"]);
+    greedy.set(Part::Kept, 9_000);
+    assert!(greedy.check(1).is_err() && greedy.reserve(0).is_ok());
+    assert!(other.check(95).is_ok());
+}
+
+#[test]
+fn only_the_largest_are_cut() {
+    assert_eq!([9, 70, 110, 160].map(|room| results::level(vec![100, 10, 0, 50], room)), [3, 30, 50, usize::MAX]);
+}
