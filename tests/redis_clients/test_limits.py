@@ -69,3 +69,14 @@ def test_subscribers_that_do_not_read_are_dropped_and_others_miss_nothing(nodes,
             counts = [here.publish(f"{key}{number}", "x" * MIB) for number in range(8)]
             assert len(wires[0].read()[1][2][1]) == MIB
         assert counts == [1] + [0] * 7
+
+
+def test_costly_patterns_at_another_node_keep_the_order_of_messages(nodes, here, key):
+    with contextlib.closing(Wire(nodes.address("redis", 2))) as wire:
+        for number in range(100):
+            wire.ask("PSUBSCRIBE", f"{key}*{'a' * 200}b{number}.*")
+        pipeline = here.pipeline(transaction=False)
+        for number in range(10):
+            pipeline.publish(f"{key}{'a' * 900}b{99 - number}.", number)
+        pipeline.execute()
+        assert [int(wire.read()[1][3][1]) for _ in range(10)] == list(range(10))

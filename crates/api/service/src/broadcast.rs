@@ -6,6 +6,7 @@
 //! - A subscriber gets the messages of one publisher in order, and each at most once.
 //! - No publisher waits for a subscriber. One that is too far behind loses its subscriptions, and is told so.
 
+mod patterns;
 mod subscriptions;
 
 use std::collections::BTreeMap;
@@ -14,11 +15,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use highwater_metadata::Access;
-use highwater_types::{FeatureLevel, Operation, QuotaKind, codes, message, oneof, wire};
+use highwater_runtime::admission::Holder;
+use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, codes, message, oneof, wire};
 
 pub(crate) use self::subscriptions::Subscriptions;
 pub use self::subscriptions::{BACKLOG_BYTES_MAX, Matcher, Notice, Subscriber};
 use crate::forward::Effect;
+use crate::matching::{CHECK_STEPS, Matching};
 use crate::{ApiError, Budget, Result, Service};
 
 /// The first byte of the calls between nodes. Those to queues have a lower one. Needs feature level 18.
@@ -53,15 +56,14 @@ message! { Publication { kind = 1, channel = 2, body = 3 } }
 enum Call {
     Publish {
         publications: Vec<Publication>,
+        /// Empty for a client without a user, and from an earlier release.
+        user: String,
     },
     /// Counts the subscribers of these names, or of all.
-    Count {
-        kind: Kind,
-        names: Option<Vec<Bytes>>,
-    },
+    Count { kind: Kind, names: Option<Vec<Bytes>> },
 }
 
-oneof! { Call { Publish { publications = 1 } = 1, Count { kind = 1, names = 2 } = 2 } }
+oneof! { Call { Publish { publications = 1, user = 2 } = 1, Count { kind = 1, names = 2 } = 2 } }
 
 #[derive(Debug, Default)]
 struct Reply {
@@ -103,7 +105,8 @@ impl Broadcast {
             service.pay(QuotaKind::ProducerByteRate, || bytes).await;
             let _permit = budget.acquire(bytes.min(budget.total())).await;
             if !publications.is_empty() {
-                for reply in service.ask_every_node(&Call::Publish { publications }).await {
+                let user = service.login().name().unwrap_or_default().to_owned();
+                for reply in service.ask_every_node(&Call::Publish { publications, user }).await {
                     results.iter_mut().flatten().zip(reply.receivers).for_each(|(sum, count)| *sum += count);
                 }
             }
@@ -116,14 +119,23 @@ impl Broadcast {
         Box::pin(async move {
             let (service, mut counts) = (&self.0, BTreeMap::new());
             service.check_contact("count_subscribers")?;
-            names
-                .iter()
-                .flatten()
-                .try_for_each(|name| service.check("count_subscribers", &Access::channel(Operation::Describe, name)))?;
-            for reply in service.ask_every_node(&Call::Count { kind, names }).await {
-                reply.subscribers.into_iter().for_each(|(name, count)| *counts.entry(name).or_default() += count);
+            let mut matching = service.matching();
+            for name in names.iter().flatten() {
+                service.check("count_subscribers", &Access::channel(Operation::Describe, name))?;
+                matching.spend(CHECK_STEPS).await;
             }
-            counts.retain(|name, _| service.may(&Access::channel(Operation::Describe, name)));
+            if names.is_none() {
+                // The list of all may be long, so only few of a user's connections have one at a time.
+                matching.pause().await;
+            }
+            for reply in service.ask_every_node(&Call::Count { kind, names }).await {
+                for (name, count) in reply.subscribers {
+                    if service.may(&Access::channel(Operation::Describe, &name)) {
+                        *counts.entry(name).or_default() += count;
+                    }
+                    matching.spend(CHECK_STEPS).await;
+                }
+            }
             Ok(counts)
         })
     }
@@ -145,26 +157,36 @@ impl Service {
             .into_iter()
             .map(|node| self.ask_at(node, encoded.clone(), Effect::Change, Some(CALL_TIMEOUT)))
             .collect();
-        let mut replies = vec![self.answer_here(call)];
+        let mut replies = vec![self.answer_here(call, self.matching()).await];
         replies.extend(join_all(calls).await.into_iter().filter_map(|reply| wire::decode(FORMAT, &reply.ok()?).ok()));
         replies
     }
 
-    pub(crate) fn answer_broadcast(&self, call: &[u8]) -> Result<Bytes> {
+    pub(crate) async fn answer_broadcast(&self, call: &[u8]) -> Result<Bytes> {
         let call = wire::decode(FORMAT, call).map_err(|error| {
             ApiError::invalid(format!("cannot decode another node's message about a channel: {error}"))
         })?;
-        Ok(wire::encode(FORMAT, &self.answer_here(&call)))
+        let Call::Publish { user, .. } = &call else {
+            return Ok(wire::encode(FORMAT, &self.answer_here(&call, self.matching()).await));
+        };
+        let holder = Holder::User(user.as_str().into()).part("forwarded");
+        let mut matching = Matching::new(&self.budgets, Some(&holder));
+        // A caller that gives up waiting sends the next messages, which must neither overtake these nor pile up.
+        let late =
+            |_| ApiError::new(ErrorCode::Overloaded, "the earlier messages of this user are still being delivered");
+        tokio::time::timeout(CALL_TIMEOUT, matching.wait_for_earlier()).await.map_err(late)?;
+        Ok(wire::encode(FORMAT, &self.answer_here(&call, matching).await))
     }
 
-    fn answer_here(&self, call: &Call) -> Reply {
+    async fn answer_here(&self, call: &Call, mut matching: Matching<'_>) -> Reply {
         match call {
-            Call::Publish { publications } => {
+            Call::Publish { publications, .. } => {
                 let memory = self.budgets.whole(Budget::BroadcastMessages);
-                Reply {
-                    receivers: publications.iter().map(|it| self.subscriptions.deliver(it, memory)).collect(),
-                    ..Reply::default()
+                let mut receivers = Vec::with_capacity(publications.len());
+                for publication in publications {
+                    receivers.push(self.subscriptions.deliver(publication, memory, &mut matching).await);
                 }
+                Reply { receivers, ..Reply::default() }
             }
             Call::Count { kind, names } => {
                 Reply { subscribers: self.subscriptions.count(*kind, names.as_deref()), ..Reply::default() }

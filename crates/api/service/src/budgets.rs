@@ -143,6 +143,8 @@ budgets! {
     Decompressions "decompressions" = |sizes| in_turns((sizes.cores / 2).max(1));
     /// Searches of the console, each of which holds megabytes.
     Searches "searches" = |_| in_turns(2);
+    /// Comparisons with patterns, bindings or filters that take long. They have no total, because one may take very long.
+    Matching "matching" = |sizes| only_shares((sizes.cores / 2).max(1));
     /// Calls and streams that are forwarded to other nodes.
     ForwardedCalls "forwarded_calls" = |_| a_quarter_beyond(1_024);
     /// The partitions of the queues for which workers wait, however many workers there are.

@@ -41,6 +41,7 @@ mod isolation;
 mod local_replica;
 pub mod login;
 pub mod management;
+mod matching;
 pub mod messaging;
 pub mod metrics;
 pub mod mirrors;

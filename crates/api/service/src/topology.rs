@@ -200,9 +200,12 @@ impl VirtualHost {
     }
 
     /// Returns where a message would go, as far as the client may see.
-    pub fn route(&self, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed> {
+    pub async fn route(&self, exchange: &str, key: &str, headers: Option<Table>) -> Result<Routed> {
         self.check("route", self.of_exchange(Operation::Describe, exchange))?;
-        let mut routed = self.service.router.image().topology().route(&self.name, exchange, key, headers)?;
+        let image = self.service.router.image();
+        let [vhost, exchange, key] = [&*self.name, exchange, key].map(str::to_owned);
+        let route = move || image.topology().route(&vhost, &exchange, &key, headers.as_ref());
+        let mut routed = self.service.matching().aside(route).await??;
         routed.targets.retain(|target| match target {
             Target::Queue(queue) => self.may_see(&Destination::Queue(queue.name.clone())),
             Target::Topic(name) => self.may_see(&Destination::Topic(name.to_string())),

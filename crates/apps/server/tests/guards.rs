@@ -4,5 +4,6 @@ mod budgets;
 mod fills;
 mod harness;
 mod headers;
+mod matching;
 mod quotas;
 mod stored;

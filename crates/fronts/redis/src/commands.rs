@@ -131,9 +131,9 @@ commands! {
     "expire" | "pexpire" | "expireat" | "pexpireat", -3, Plain keys::expire;
     "persist", 2, Plain keys::persist;
     "ttl" | "pttl" | "expiretime" | "pexpiretime", 2, Plain keys::time_to_live;
-    "scan", -2, Ready keys::scan;
-    "keys", 2, Ready keys::list;
-    "dbsize", 1, Ready keys::count;
+    "scan", -2, Plain keys::scan;
+    "keys", 2, Plain keys::list;
+    "dbsize", 1, Plain keys::count;
     "set", -3, Plain values::lock;
     "eval" | "evalsha", -3, Plain values::unlock;
     "script", -2, Ready values::script;

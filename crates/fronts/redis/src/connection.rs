@@ -82,6 +82,8 @@ impl Served {
             }
             if !commands.is_empty() && self.wire.has_room() {
                 self.carry_out(&mut commands).await;
+                // The commands of a pipeline may never have to wait.
+                tokio::task::coop::consume_budget().await;
                 continue;
             }
             if commands.is_empty() {

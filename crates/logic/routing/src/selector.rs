@@ -20,9 +20,17 @@ use crate::table::{Table, Value};
 const ARGUMENT: &str = "rjms_erlang_selector";
 /// The most passes of one selector over the texts that its `LIKE` patterns are compared with.
 const PASSES_MAX: usize = 128;
+/// The length of the shortest term that names a header.
+const TERM_BYTES: usize = 15;
+/// A pass looks at each character, and a search only at the names.
+const SEARCHES_PER_PASS: usize = 32;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Selector(Expression);
+pub(crate) struct Selector {
+    expression: Expression,
+    /// About how many searches for a header take as long as one evaluation.
+    pub(crate) searches: usize,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Expression {
@@ -60,7 +68,7 @@ impl Selector {
             let mut passes = 0;
             let expression = Expression::of(&Term::parse(text)?, &mut passes)?;
             match passes <= PASSES_MAX {
-                true => Ok(Self(expression)),
+                true => Ok(Self { expression, searches: 1 + text.len() / TERM_BYTES + passes * SEARCHES_PER_PASS }),
                 false => {
                     Err(format!("its LIKE patterns need {passes} passes over a text, and the limit is {PASSES_MAX}"))
                 }
@@ -70,7 +78,7 @@ impl Selector {
     }
 
     pub(crate) fn matches(&self, headers: Option<&Table>) -> bool {
-        self.0.evaluate(headers) == Datum::Bool(true)
+        self.expression.evaluate(headers) == Datum::Bool(true)
     }
 }
 

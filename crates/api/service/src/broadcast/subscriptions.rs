@@ -1,6 +1,7 @@
 //! The subscriptions of this node, and the messages that wait for each subscriber.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -10,14 +11,20 @@ use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_types::{ErrorCode, Operation, QuotaKind};
 use tokio::sync::Notify;
 
+use super::patterns::{self, Patterns};
 use super::{Kind, Publication, check_name};
+use crate::matching::Matching;
 use crate::{ApiError, Budget, Result, Service, locked};
 
 /// The most bytes that wait for one subscriber.
 pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
 /// What a message takes beside its name and its body.
 const NOTICE_BYTES: usize = 96;
-/// Every publication is compared with every pattern, so these are short and few.
+/// A backlog has room for so many messages without a permit.
+const FREE_PLACES: usize = 256;
+/// The steps that a message for one subscriber counts as. It takes more, but a pause makes each subscriber write to its socket.
+const PUSH_STEPS: usize = 2;
+/// A publication is compared with every pattern that begins like its channel, so these are short and few.
 const PATTERN_BYTES_MAX: usize = 256;
 const PATTERNS_MAX: usize = 1_000;
 
@@ -28,8 +35,14 @@ type Subject = (Kind, Bytes);
 
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
-    by_subject: Mutex<BTreeMap<Subject, BTreeMap<u64, Arc<Inbox>>>>,
+    tables: Mutex<Tables>,
     next_id: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Tables {
+    by_subject: BTreeMap<Subject, BTreeMap<u64, Arc<Inbox>>>,
+    patterns: Patterns,
 }
 
 /// A message for one subscription.
@@ -48,7 +61,6 @@ impl Notice {
 
 #[derive(Debug)]
 struct Inbox {
-    matcher: Matcher,
     backlog: Mutex<Backlog>,
     filled: Notify,
 }
@@ -57,6 +69,8 @@ struct Inbox {
 struct Backlog {
     notices: VecDeque<Notice>,
     bytes: usize,
+    /// The memory of `notices` itself. With many subscriptions, it outweighs the messages that they share.
+    places: Vec<BytePermit>,
     /// True once messages were dropped.
     is_broken: bool,
 }
@@ -67,8 +81,17 @@ fn size_of(publication: &Publication) -> usize {
 
 impl Inbox {
     /// Returns whether the subscriber gets the message.
-    fn push(&self, notice: Notice) -> bool {
+    fn push(&self, notice: Notice, take: impl Fn(usize) -> Option<BytePermit>) -> bool {
         let (mut backlog, bytes) = (locked(&self.backlog), size_of(notice.publication()));
+        let count = backlog.notices.len();
+        if count >= FREE_PLACES && count == backlog.notices.capacity() {
+            // This subscriber may be the one that gives way.
+            drop(backlog);
+            let doubled = take(count * size_of_val(&notice));
+            backlog = locked(&self.backlog);
+            backlog.is_broken |= doubled.is_none();
+            backlog.places.extend(doubled);
+        }
         if backlog.is_broken || backlog.bytes + bytes > BACKLOG_BYTES_MAX {
             drop(backlog);
             self.abandon();
@@ -86,42 +109,82 @@ impl Inbox {
     }
 }
 
-impl Subscriptions {
-    /// Returns the number of subscriptions that have got a message. Without memory for it, the slowest subscribers give way.
-    pub(super) fn deliver(&self, publication: &Publication, memory: &ByteBudget) -> u64 {
-        let (Publication { kind, channel, body }, by_subject) = (publication, locked(&self.by_subject));
-        let named =
-            by_subject.get(&(*kind, channel.clone())).into_iter().flat_map(BTreeMap::values).map(|inbox| (None, inbox));
-        let patterns = by_subject.range((Kind::Pattern, Bytes::new())..(Kind::Separate, Bytes::new()));
-        let matching = patterns.filter(|((_, pattern), inboxes)| {
-            *kind == Kind::Channel && inboxes.values().next().is_some_and(|inbox| (inbox.matcher)(pattern, channel))
-        });
-        let matching =
-            matching.flat_map(|((_, pattern), inboxes)| inboxes.values().map(move |inbox| (Some(pattern), inbox)));
-        let receivers: Vec<_> = named.chain(matching).collect();
-        if receivers.is_empty() {
-            return 0;
+impl Tables {
+    /// Takes memory, for which the slowest subscribers give way.
+    fn take(&self, memory: &ByteBudget, bytes: usize) -> Option<BytePermit> {
+        loop {
+            if let Some(permit) = memory.try_acquire(bytes) {
+                return Some(permit);
+            }
+            let all =
+                self.by_subject.values().flat_map(BTreeMap::values).map(|inbox| (locked(&inbox.backlog).bytes, inbox));
+            let (_, slowest) = all.filter(|(bytes, _)| *bytes > 0).max_by_key(|(bytes, _)| *bytes)?;
+            slowest.abandon();
         }
-        let permit = loop {
-            if let Some(permit) = memory.try_acquire(size_of(publication)) {
-                break permit;
+    }
+}
+
+/// A publication on its way to the subscriptions.
+struct Delivery<'a> {
+    publication: &'a Publication,
+    memory: &'a ByteBudget,
+    /// Made for the first receiver.
+    message: Option<Arc<(Publication, BytePermit)>>,
+    receivers: u64,
+}
+
+impl Delivery<'_> {
+    /// Gives the message to the subscribers of a subject, and returns the steps that this has taken.
+    fn reach(&mut self, tables: &Tables, subject: &Subject) -> usize {
+        let Some(inboxes) = tables.by_subject.get(subject) else { return 0 };
+        let take = |bytes| tables.take(self.memory, bytes);
+        if self.message.is_none() {
+            let Publication { kind, channel, body } = self.publication;
+            // Copies, because slices would keep the whole buffers that they were read into.
+            let copy = || Publication {
+                kind: *kind,
+                channel: Bytes::copy_from_slice(channel),
+                body: Bytes::copy_from_slice(body),
+            };
+            self.message = take(size_of(self.publication)).map(|permit| Arc::new((copy(), permit)));
+        }
+        let Some(message) = &self.message else { return 0 };
+        for inbox in inboxes.values() {
+            let pattern = (subject.0 == Kind::Pattern).then(|| subject.1.clone());
+            self.receivers += u64::from(inbox.push(Notice { pattern, message: Arc::clone(message) }, take));
+        }
+        inboxes.len() * PUSH_STEPS
+    }
+}
+
+impl Subscriptions {
+    /// Returns the number of subscriptions that have got a message.
+    pub(super) async fn deliver(
+        &self,
+        publication: &Publication,
+        memory: &ByteBudget,
+        matching: &mut Matching<'_>,
+    ) -> u64 {
+        let Publication { kind, channel, .. } = publication;
+        let mut delivery = Delivery { publication, memory, message: None, receivers: 0 };
+        let steps = delivery.reach(&locked(&self.tables), &(*kind, channel.clone()));
+        matching.spend(steps).await;
+        let mut next = (*kind == Kind::Channel).then_some(Bound::Unbounded);
+        while let Some(from) = next {
+            next = {
+                let tables = locked(&self.tables);
+                let reach = |pattern: &Bytes| delivery.reach(&tables, &(Kind::Pattern, pattern.clone()));
+                patterns::search(&tables.patterns, channel, from, matching, reach)
+            };
+            if next.is_some() {
+                matching.pause().await;
             }
-            let all = by_subject.values().flat_map(BTreeMap::values).map(|inbox| (locked(&inbox.backlog).bytes, inbox));
-            match all.filter(|(bytes, _)| *bytes > 0).max_by_key(|(bytes, _)| *bytes) {
-                Some((_, slowest)) => slowest.abandon(),
-                None => return 0,
-            }
-        };
-        // Copies, because slices would keep the whole buffers that they were read into.
-        let copy =
-            Publication { kind: *kind, channel: Bytes::copy_from_slice(channel), body: Bytes::copy_from_slice(body) };
-        let message = Arc::new((copy, permit));
-        let notice = |pattern: Option<&Bytes>| Notice { pattern: pattern.cloned(), message: Arc::clone(&message) };
-        receivers.into_iter().filter(|(pattern, inbox)| inbox.push(notice(*pattern))).count() as u64
+        }
+        delivery.receivers
     }
 
     pub(super) fn count(&self, kind: Kind, names: Option<&[Bytes]>) -> Vec<(Bytes, u64)> {
-        let by_subject = locked(&self.by_subject);
+        let by_subject = &locked(&self.tables).by_subject;
         let subjects: Vec<_> = match names {
             Some(names) => names.iter().filter_map(|name| by_subject.get_key_value(&(kind, name.clone()))).collect(),
             None => by_subject.iter().filter(|((its, _), _)| *its == kind).collect(),
@@ -137,17 +200,18 @@ impl Subscriptions {
 pub struct Subscriber {
     service: Service,
     id: u64,
+    matcher: Matcher,
     inbox: Arc<Inbox>,
-    /// Each with the permission that it needs.
-    subjects: BTreeMap<Subject, (Access<'static>, BytePermit)>,
+    /// Each with the permission that it needs, its place, and the fixed start of a pattern.
+    subjects: BTreeMap<Subject, (Access<'static>, BytePermit, Bytes)>,
     counts: BTreeMap<Kind, usize>,
 }
 
 impl Subscriber {
     pub(super) fn new(service: Service, matcher: Matcher) -> Self {
         let id = service.subscriptions.next_id.fetch_add(1, Ordering::Relaxed);
-        let inbox = Arc::new(Inbox { matcher, backlog: Mutex::default(), filled: Notify::new() });
-        Self { service, id, inbox, subjects: BTreeMap::new(), counts: BTreeMap::new() }
+        let inbox = Arc::new(Inbox { backlog: Mutex::default(), filled: Notify::new() });
+        Self { service, id, matcher, inbox, subjects: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
     /// Subscribes, unless it has already. `fixed` is the part of a pattern with which every matching name begins.
@@ -171,27 +235,32 @@ impl Subscriber {
         }
         let full = || ApiError::new(ErrorCode::Overloaded, "this user or node has too many subscriptions; end some");
         let place = self.service.budget(Budget::Channels).try_acquire(1).ok_or_else(full)?;
-        locked(&self.service.subscriptions.by_subject)
-            .entry(subject.clone())
-            .or_default()
-            .insert(self.id, Arc::clone(&self.inbox));
-        self.subjects.insert(subject, (needed, place));
+        let mut tables = locked(&self.service.subscriptions.tables);
+        tables.by_subject.entry(subject.clone()).or_default().insert(self.id, Arc::clone(&self.inbox));
+        let fixed = Bytes::copy_from_slice(if kind == Kind::Pattern { fixed } else { &[] });
+        if kind == Kind::Pattern {
+            tables.patterns.insert((fixed.clone(), subject.1.clone()), self.matcher);
+        }
+        self.subjects.insert(subject, (needed, place, fixed));
         *self.counts.entry(kind).or_default() += 1;
         Ok(())
     }
 
     pub fn unsubscribe(&mut self, kind: Kind, name: &[u8]) {
         let subject = (kind, Bytes::copy_from_slice(name));
-        if self.subjects.remove(&subject).is_some() {
+        if let Some((.., fixed)) = self.subjects.remove(&subject) {
             self.counts.entry(kind).and_modify(|count| *count -= 1);
-            self.leave(&subject);
+            self.leave(&subject, &fixed);
         }
     }
 
-    fn leave(&self, subject: &Subject) {
-        let mut by_subject = locked(&self.service.subscriptions.by_subject);
+    fn leave(&self, subject: &Subject, fixed: &Bytes) {
+        let Tables { by_subject, patterns } = &mut *locked(&self.service.subscriptions.tables);
         if by_subject.get_mut(subject).is_some_and(|inboxes| inboxes.remove(&self.id).is_some() && inboxes.is_empty()) {
             by_subject.remove(subject);
+            if subject.0 == Kind::Pattern {
+                patterns.remove(&(fixed.clone(), subject.1.clone()));
+            }
         }
     }
 
@@ -230,7 +299,7 @@ impl Subscriber {
             let Publication { kind, channel, body } = notice.publication();
             let subject =
                 notice.pattern.clone().map_or_else(|| (*kind, channel.clone()), |pattern| (Kind::Pattern, pattern));
-            let Some((needed, _)) = self.subjects.get(&subject) else { continue };
+            let Some((needed, ..)) = self.subjects.get(&subject) else { continue };
             if self.service.login().name().is_some() {
                 self.service.check("subscribe", needed)?;
                 if notice.pattern.is_some() && !self.service.may(&Access::channel(Operation::Read, channel)) {
@@ -251,12 +320,15 @@ impl Subscriber {
         }
         let notice = backlog.notices.pop_front();
         backlog.bytes -= notice.as_ref().map_or(0, |notice| size_of(notice.publication()));
+        if backlog.notices.is_empty() && !backlog.places.is_empty() {
+            *backlog = Backlog::default();
+        }
         Ok(notice)
     }
 }
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        self.subjects.keys().for_each(|subject| self.leave(subject));
+        self.subjects.iter().for_each(|(subject, (.., fixed))| self.leave(subject, fixed));
     }
 }

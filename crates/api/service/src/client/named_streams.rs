@@ -4,7 +4,8 @@ use highwater_types::QuotaKind;
 
 use super::Client;
 use crate::Result;
-use crate::broadcast::Broadcast;
+use crate::broadcast::{Broadcast, Matcher};
+use crate::matching::steps_of;
 use crate::streams::Stream;
 
 impl Client {
@@ -20,8 +21,23 @@ impl Client {
     ///
     /// # Errors
     /// When the node is cut off from its cluster.
-    pub fn stream_names(&self) -> Result<Vec<String>> {
+    pub async fn stream_names(&self) -> Result<Vec<String>> {
+        // All topics are visited, however few the client may see.
+        self.0.matching().pause().await;
         self.0.stream_names()
+    }
+
+    /// Returns those of a list of names that match a pattern, and lets other clients go on meanwhile.
+    pub async fn select<T: AsRef<[u8]>>(&self, names: Vec<T>, pattern: &[u8], matches: Matcher) -> Vec<T> {
+        let mut matching = self.0.matching();
+        let mut selected = Vec::new();
+        for name in names {
+            matching.spend(steps_of(pattern, name.as_ref())).await;
+            if matches(pattern, name.as_ref()) {
+                selected.push(name);
+            }
+        }
+        selected
     }
 
     /// Returns the operations of channels, each of which checks its permissions.

@@ -67,7 +67,7 @@ const FOR_EVERYBODY: [&str; 29] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 16] = [
+const NO_OPERATIONS: [&str; 17] = [
     "admit_decoded",
     "check_manager",
     "broadcast",
@@ -80,6 +80,7 @@ const NO_OPERATIONS: [&str; 16] = [
     "has_lost_login",
     "holder",
     "is_turned_away",
+    "select",
     "sqs",
     "throttle_time",
     "uptime",
@@ -181,7 +182,7 @@ const TOPICS: [Row; 21] = rows! { id;
     topic_view(TOPIC) sync;
     topic_view_by_id(id) sync;
     topic_views() sync;
-    stream_names() sync;
+    stream_names();
     topic_settings(TOPIC) sync;
     configurable_topics() sync;
     partition_leaders(vec![TopicPartition { topic: id, partition: PartitionId::new(0) }]);

@@ -95,7 +95,7 @@ impl Service {
     pub(crate) async fn lookup_route(&self, request: v1::LookupRouteRequest) -> Result<v1::LookupRouteResponse> {
         let (host, headers) = (self.managed_host(&request.vhost)?, table_of("headers", &request.headers)?);
         let mut route = v1::LookupRouteResponse::default();
-        for target in host.route(&request.exchange, &request.routing_key, Some(&headers))?.targets {
+        for target in host.route(&request.exchange, &request.routing_key, Some(headers)).await?.targets {
             match target {
                 Target::Queue(queue) => route.queues.push(listed(&host, &queue)),
                 Target::Topic(topic) => route.topics.push(topic.to_string()),

@@ -37,9 +37,10 @@ impl VirtualHost {
     }
 
     /// Checks and routes a message of the client. Returns where it goes, and its delay.
-    pub(super) fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, Delay)> {
+    pub(super) async fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, Delay)> {
         self.check_publish(&message.exchange, &message.routing_key, message.properties.headers.as_ref())?;
-        let routed = route_message(&self.service.router.image(), &self.name, message, false)?;
+        let routed =
+            route_message(self.service.router.image(), self.service.matching(), &self.name, message, false).await??;
         // The host of an earlier release would show them to consumers.
         if message.has_hidden_keys() && !self.service.is_at(FeatureLevel::SEVENTEEN) {
             message.remove_hidden_keys();
@@ -49,7 +50,8 @@ impl VirtualHost {
 
     /// Publishes a message without a channel, and returns the outcome at each queue or topic that it is routed to.
     pub(crate) async fn publish(&self, mut message: Message) -> Result<Vec<Stored>> {
-        let ((addresses, delay), mut links) = (self.route_publication(&mut message)?, self.new_links());
+        let (addresses, delay) = self.route_publication(&mut message).await?;
+        let mut links = self.new_links();
         self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
         let (message, count) = (Arc::new(message), addresses.len());
         let stamp = Stamp { id: (links.owner, 0), since: self.service.clock.now(), is_repeated: false };

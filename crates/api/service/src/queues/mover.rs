@@ -170,7 +170,7 @@ impl Mover {
     }
 
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
-    pub(crate) fn add_refused(&mut self, message: &Arc<Message>, memory: &ByteBudget) {
+    pub(crate) async fn add_refused(&mut self, message: &Arc<Message>, memory: &ByteBudget) -> Result<()> {
         if let Some(permit) = memory.try_acquire(message.size()) {
             let clock = &self.service.clock;
             let stamp = Stamp { id: clock.unique_id().as_u64_pair(), since: clock.now(), is_repeated: false };
@@ -178,8 +178,10 @@ impl Mover {
             self.route(
                 Body::Memory(Arc::clone(message)),
                 Letter { source, attempts: 0, reason: DeathReason::MaxLength, stamp, delay: Delay::default() },
-            );
+            )
+            .await?;
         }
+        Ok(())
     }
 
     /// Is ready when there may be a next step.
@@ -268,7 +270,7 @@ impl Mover {
                 return Ok(Some(death.offset));
             }
             match self.records.read(&self.queue, death.offset, &[]).await {
-                Ok(message) => bytes += self.add(&death, message),
+                Ok(message) => bytes += self.add(&death, message).await?,
                 Err(error) if !error.is_unreadable() => return Err(error),
                 Err(_) => {
                     self.download = Some(self.queue.download(death.offset));
@@ -280,7 +282,7 @@ impl Mover {
     }
 
     /// Routes a dead message, and returns its size.
-    fn add(&mut self, &Death { offset, reason, attempts, at }: &Death, message: Option<Body>) -> usize {
+    async fn add(&mut self, &Death { offset, reason, attempts, at }: &Death, message: Option<Body>) -> Result<usize> {
         let sender = self.rule.sender() ^ at.as_ms().cast_unsigned();
         let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
         let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay: Delay::default() };
@@ -289,7 +291,10 @@ impl Mover {
             self.is_resuming && self.queue.has_copy(DISCARDED, offset) && !is_planted(Bug::DiscardedLetterMoved);
         let revision = self.service.router.image().revision();
         let has_record = message.is_some();
-        let missing = if is_discarded { None } else { message.and_then(|message| self.route(message, letter)) };
+        let missing = match message {
+            Some(message) if !is_discarded => self.route(message, letter).await?,
+            _ => None,
+        };
         self.forget(offset);
         let routed = Routed { at, missing_copies: missing.unwrap_or(0), is_stored: false, size };
         Arc::make_mut(&mut self.routed).insert(offset, routed);
@@ -301,7 +306,7 @@ impl Mover {
             }
             None => self.note_unrouted(offset, routed, revision),
         }
-        size
+        Ok(size)
     }
 
     /// Decides about a dead message that no target has taken, and for which none is left.
@@ -341,8 +346,8 @@ impl Mover {
     }
 
     /// Adds a letter to the backlogs of the targets that lack it, and returns their number; `None` if it has no route.
-    fn route(&mut self, message: Body, mut letter: Letter) -> Option<usize> {
-        let mut addresses = self.rule.route(&self.service.router.image(), message, &mut letter);
+    async fn route(&mut self, message: Body, mut letter: Letter) -> Result<Option<usize>> {
+        let mut addresses = self.rule.route(&self.service, message, &mut letter).await?;
         let has_route = !addresses.is_empty();
         if let (true, Source::Stored(offset)) = (self.is_resuming, &letter.source) {
             addresses.retain(|address| !self.queue.has_copy(target_of(*address), *offset));
@@ -353,7 +358,7 @@ impl Mover {
                 .or_insert_with(|| Backlog::new(&self.service, self.rule.clone(), *address, self.is_resuming))
                 .push(letter.clone());
         }
-        has_route.then_some(addresses.len())
+        Ok(has_route.then_some(addresses.len()))
     }
 
     fn note_end(&mut self, address: Address, Ended { letter, is_stored }: &Ended) {

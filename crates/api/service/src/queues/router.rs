@@ -1,13 +1,18 @@
 //! The one router: where the copies of a publication, a notification or a dead letter go.
 
+use std::sync::Arc;
+
 use highwater_metadata::MetadataImage;
 use highwater_routing::extensions::delay_ms;
 use highwater_routing::message::Message;
 use highwater_routing::refusal::Refusal;
-use highwater_routing::topology::{Envelope, Home, QueueKind, Target};
+use highwater_routing::topology::{Effort, Envelope, Home, QueueKind, Target};
 use highwater_types::{TopicPartition, partitioner};
 
+use crate::matching::Matching;
 use crate::messaging::protocol::Address;
+
+type Route = (Vec<Address>, Delay);
 
 /// How long the copies of a message wait in their queues.
 #[derive(Clone, Debug, Default)]
@@ -29,18 +34,38 @@ impl Delay {
 }
 
 /// Returns where a message goes, and its delay. A dead letter skips the queues to which it would return in a cycle.
-pub(crate) fn route_message(
+/// The outer error says that routing was interrupted, so that the message may well have a route.
+pub(crate) async fn route_message(
+    image: Arc<MetadataImage>,
+    mut matching: Matching<'_>,
+    vhost: &str,
+    message: &Message,
+    is_dead: bool,
+) -> crate::Result<Result<Route, Refusal>> {
+    let mut effort = Effort::brief();
+    if let Some(route) = route_within(&image, vhost, message, is_dead, &mut effort).transpose() {
+        matching.spend(effort.steps()).await;
+        return Ok(route);
+    }
+    let vhost = vhost.to_owned();
+    let message = Box::new(message.clone());
+    let route = move || route_within(&image, &vhost, &message, is_dead, &mut Effort::unlimited());
+    Ok(Box::pin(matching.aside(route)).await?.map(Option::unwrap_or_default))
+}
+
+fn route_within(
     image: &MetadataImage,
     vhost: &str,
     message: &Message,
     is_dead: bool,
-) -> Result<(Vec<Address>, Delay), Refusal> {
+    effort: &mut Effort,
+) -> Result<Option<Route>, Refusal> {
     let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
     let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
-    let routed = image.topology().route_by(&envelope)?;
+    let Some(routed) = image.topology().route_by(&envelope, effort)? else { return Ok(None) };
     let of =
         |targets: &[Target]| addresses(image, envelope.key, targets, |queue| is_dead && message.would_cycle(queue));
-    Ok((of(&routed.targets), Delay { ms: delay_ms(&routed, message), exempt: of(&routed.undelayed) }))
+    Ok(Some((of(&routed.targets), Delay { ms: delay_ms(&routed, message), exempt: of(&routed.undelayed) })))
 }
 
 /// Returns each address once, sorted. Queues with a name that `excludes` holds for get no copy.

@@ -93,7 +93,11 @@ impl Service {
         if call.first() == Some(&crate::messaging::limits::COUNT_FORMAT) {
             return self.answer_count(&call);
         }
-        if crate::broadcast::is_call(&call) { self.answer_broadcast(&call) } else { answer_to_wire(self, call).await }
+        if crate::broadcast::is_call(&call) {
+            self.answer_broadcast(&call).await
+        } else {
+            answer_to_wire(self, call).await
+        }
     }
 
     fn pass_to_host(&self, served: &mut Served, link: LinkId, request: Request, notices: &Mailbox<(LinkId, Notice)>) {

@@ -8,28 +8,30 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 use highwater_metadata::{Access, MetadataImage, SqsQueue, Thing};
 use highwater_proto::v1;
-use highwater_routing::filter::Content;
+use highwater_routing::filter::{Content, POLICY};
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Binding, Exchange, Request, SNS_VHOST, SUBSCRIPTION_ID};
-use highwater_runtime::blocking;
 use highwater_types::{ErrorCode, Operation, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::{NewRecord, SqsService, Standing};
 use crate::topology::VirtualHost;
-use crate::{ApiError, Result};
+use crate::{ApiError, Result, Service};
 
 /// The most queues that store their copies at a time, and the size that these copies should not exceed together.
 const QUEUES_AT_ONCE_MAX: usize = 64;
 const BYTES_AT_ONCE_MAX: usize = 4 << 20;
-/// The product of bytes and subscriptions above which filtering could hold up an async thread.
+/// The work above which filtering could hold up an async thread: the bytes of the messages, for each subscription and each
+/// [`CONDITION_BYTES`] of its policy.
 const INLINE_WORK_MAX: usize = 64 << 10;
+const CONDITION_BYTES: usize = 32;
 
 /// A topic with its subscriptions.
 #[derive(Clone, Debug)]
 pub struct SnsTopic {
     pub exchange: Arc<Exchange>,
     image: Arc<MetadataImage>,
+    service: Service,
 }
 
 /// A queue or an HTTP endpoint that gets the messages of a topic.
@@ -86,11 +88,16 @@ impl SnsTopic {
         content: impl Fn(&M) -> Content<'_> + Send + 'static,
     ) -> Result<Routed<M>> {
         let name = &self.exchange.name;
-        if self.image.topology().subscriptions(name).nth(INLINE_WORK_MAX / bytes.max(1)).is_none() {
+        let mut work = 0;
+        let is_brief = self.image.topology().subscriptions(name).all(|binding| {
+            work += bytes.max(CONDITION_BYTES) * (1 + binding.text(POLICY).map_or(0, str::len) / CONDITION_BYTES);
+            work <= INLINE_WORK_MAX
+        });
+        if is_brief {
             return Ok(self.select(messages, content));
         }
         let (topic, messages) = (self.clone(), messages.to_vec());
-        blocking(move || topic.select(&messages, content)).await.map_err(|_| ApiError::shutting_down())
+        self.service.matching().aside(move || topic.select(&messages, content)).await
     }
 
     fn select<M>(&self, messages: &[Arc<M>], content: impl Fn(&M) -> Content<'_>) -> Routed<M> {
@@ -185,7 +192,7 @@ impl SqsService {
 
     pub(super) fn existing_topic(&self, name: &str) -> Option<SnsTopic> {
         let image = self.0.router.image();
-        Some(SnsTopic { exchange: Arc::clone(image.topology().sns_topic(name)?), image })
+        Some(SnsTopic { exchange: Arc::clone(image.topology().sns_topic(name)?), image, service: self.0.clone() })
     }
 }
 

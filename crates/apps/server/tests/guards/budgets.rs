@@ -88,6 +88,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::PasswordChecks => (&[WrongPassword], 0, address),
         Budget::Decompressions => (&[CompressedBatch], 0, user),
         Budget::Searches => (&[Search], 0, user),
+        // `matching` fills it.
+        Budget::Matching => (&[], 0, user),
         Budget::WatchedPartitions => (&[WaitingWorker, LongPoll], 0, user),
         Budget::ForwardedCalls => (&[RemoteReadStream], 3, user),
         Budget::FetchSessions | Budget::FetchPartitions => (&[FetchSession], 0, user),
@@ -283,7 +285,7 @@ async fn slow_consumers_of_a_stream_take_turns_at_memory_that_is_enough_for_one(
 }
 
 /// Holds the greedy user's share of a budget until some work has found it used up.
-async fn after_waiting<T>(node: &Node, budget: Budget, work: impl Future<Output = T>) -> T {
+pub(super) async fn after_waiting<T>(node: &Node, budget: Budget, work: impl Future<Output = T>) -> T {
     let share = node.fixture.server.budgets().share(budget, Some(&Holder::User(GREEDY.into())));
     let (taken, before) = (timeout(TIMEOUT, share.acquire(share.total())).await.unwrap(), share.held_back());
     let release = async move {

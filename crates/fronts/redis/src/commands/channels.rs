@@ -73,8 +73,8 @@ pub(super) async fn count(mut call: Call<'_>) -> Result<()> {
             if pattern.len() > NAME_BYTES_MAX {
                 return Err("ERR the pattern is longer than the longest name of a channel".into());
             }
-            let names: Vec<_> =
-                broadcast.subscribers(kind, None).await?.into_keys().filter(|it| glob::matches(pattern, it)).collect();
+            let names: Vec<_> = broadcast.subscribers(kind, None).await?.into_keys().collect();
+            let names = call.client.select(names, pattern, glob::matches).await;
             call.reply().list(&names, |reply, name| reply.bulk(name));
         }
         "numsub" | "shardnumsub" => {

@@ -115,20 +115,17 @@ pub(super) async fn time_to_live(mut call: Call<'_>) -> Result<()> {
     Ok(())
 }
 
-fn matching(call: &Call<'_>, pattern: &[u8]) -> Result<Vec<Vec<u8>>> {
+async fn matching(call: &mut Call<'_>, pattern: &[u8]) -> Result<Vec<Vec<u8>>> {
     if pattern.len() > 2 * crate::limits::KEY_BYTES_MAX {
         return Err("ERR the pattern is more than twice as long as the longest key".into());
     }
-    let names = call.client.stream_names()?;
-    Ok(names
-        .iter()
-        .filter_map(|name| names::key_of(call.peer.database, name))
-        .filter(|key| glob::matches(pattern, key))
-        .collect())
+    let names = call.client.stream_names().await?;
+    let keys = names.iter().filter_map(|name| names::key_of(call.peer.database, name)).collect();
+    Ok(call.client.select(keys, pattern, glob::matches).await)
 }
 
 /// The first answer has all keys. `COUNT` is a hint in Redis too, and the number of streams is limited.
-pub(super) fn scan(mut call: Call<'_>) -> Result<()> {
+pub(super) async fn scan(mut call: Call<'_>) -> Result<()> {
     args::id_part(call.args.word()?).map_err(|_| "ERR invalid cursor")?;
     let (mut pattern, mut wants_streams) = (&b"*"[..], true);
     while let Some(word) = call.args.next() {
@@ -139,19 +136,20 @@ pub(super) fn scan(mut call: Call<'_>) -> Result<()> {
             _ => return Err(Error::syntax()),
         }
     }
-    let keys = if wants_streams { matching(&call, pattern)? } else { Vec::new() };
+    let keys = if wants_streams { matching(&mut call, pattern).await? } else { Vec::new() };
     call.reply().array(2).bulk("0").list(&keys, |reply, key| reply.bulk(key));
     Ok(())
 }
 
-pub(super) fn list(mut call: Call<'_>) -> Result<()> {
-    let keys = call.args.word().and_then(|pattern| matching(&call, pattern))?;
+pub(super) async fn list(mut call: Call<'_>) -> Result<()> {
+    let pattern = call.args.word()?;
+    let keys = matching(&mut call, pattern).await?;
     call.reply().list(&keys, |reply, key| reply.bulk(key));
     Ok(())
 }
 
-pub(super) fn count(mut call: Call<'_>) -> Result<()> {
-    let count = matching(&call, b"*")?.len();
+pub(super) async fn count(mut call: Call<'_>) -> Result<()> {
+    let count = matching(&mut call, b"*").await?.len();
     call.reply().integer(count);
     Ok(())
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use highwater_types::TopicName;
 
+use super::effort::{Effort, LOOKUP_STEPS};
 use super::equivalence::type_name;
 use super::limits::{self, EXTRA_KEYS_MAX};
 use super::trie::Trie;
@@ -83,11 +84,12 @@ impl Topology {
     /// # Errors
     /// When the exchange does not exist, or as [`routing_keys`].
     pub fn route(&self, vhost: &str, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed, Refusal> {
-        self.route_by(&Envelope { vhost, exchange, key, headers, properties: None })
+        let envelope = Envelope { vhost, exchange, key, headers, properties: None };
+        self.route_by(&envelope, &mut Effort::unlimited()).map(Option::unwrap_or_default)
     }
 
-    /// Does the same for a message whose body may count too.
-    pub fn route_by(&self, envelope: &Envelope<'_>) -> Result<Routed, Refusal> {
+    /// Does the same for a message whose body may count too. Returns `None` if that takes too much effort.
+    pub fn route_by(&self, envelope: &Envelope<'_>, effort: &mut Effort) -> Result<Option<Routed>, Refusal> {
         let Envelope { vhost, exchange, key, headers, .. } = *envelope;
         let contents = self.vhost(vhost)?;
         let first = contents.source(exchange).ok_or_else(|| no_exchange(vhost, exchange))?;
@@ -100,15 +102,43 @@ impl Topology {
             delayed: Vec::new(),
             routed: Routed::default(),
         };
-        walk.pass(first, keys.clone(), envelope);
-        while let Some(source) = walk.waiting.pop().or_else(|| walk.delayed.pop()) {
-            walk.pass(source, keys.clone(), envelope);
+        let mut next = Some(first);
+        while let Some(source) = next {
+            if walk.pass(source, keys.clone(), envelope, effort).is_none() {
+                return Ok(None);
+            }
+            next = walk.waiting.pop().or_else(|| walk.delayed.pop());
         }
         let mut routed = walk.routed;
         routed.targets.sort_unstable_by(|one, other| one.order().cmp(&other.order()));
         routed.targets.dedup_by(|one, other| one.order() == other.order());
-        Ok(routed)
+        Ok(Some(routed))
     }
+}
+
+/// Returns the nodes of a direct or topic exchange that any of the keys leads to, each once.
+fn nodes_for<'a>(
+    source: &'a Source,
+    keys: impl Iterator<Item = &'a str>,
+    effort: &mut Effort,
+) -> Option<Vec<&'a Trie>> {
+    let mut nodes = Vec::new();
+    let mut distinct = 1;
+    for key in keys {
+        effort.spend(LOOKUP_STEPS + key.len())?;
+        if source.exchange.kind == ExchangeKind::Direct {
+            nodes.extend(source.trie.exact(key));
+        } else {
+            nodes.extend(source.trie.matching(key, effort)?);
+        }
+        // Each of many keys may lead to the same many nodes.
+        if nodes.len() > 2 * distinct {
+            Trie::dedup(&mut nodes);
+            distinct = nodes.len();
+        }
+    }
+    Trie::dedup(&mut nodes);
+    Some(nodes)
 }
 
 /// The way of one message through the exchanges.
@@ -124,34 +154,47 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn pass(&mut self, source: &'a Source, keys: impl Iterator<Item = &'a str>, envelope: &Envelope<'_>) {
+    fn pass(
+        &mut self,
+        source: &'a Source,
+        keys: impl Iterator<Item = &'a str>,
+        envelope: &Envelope<'_>,
+        effort: &mut Effort,
+    ) -> Option<()> {
         let Envelope { headers, .. } = *envelope;
         let Source { exchange, trie, .. } = source;
         if exchange.name.is_empty() {
-            return keys.for_each(|name| self.reach_queue(name));
+            keys.for_each(|name| self.reach_queue(name));
+            return Some(());
         }
+        effort.spend(source.steps(headers))?;
         if exchange.is_delayed && !self.routed.is_delayed {
             (self.routed.is_delayed, self.routed.undelayed) = (true, self.routed.targets.clone());
         }
-        let mut nodes = match exchange.kind {
-            ExchangeKind::Direct => keys.filter_map(|key| trie.exact(key)).collect(),
-            ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
-            ExchangeKind::Fanout | ExchangeKind::Headers => vec![trie],
+        match exchange.kind {
+            ExchangeKind::Direct | ExchangeKind::Topic => {
+                let nodes = nodes_for(source, keys, effort)?;
+                effort.spend(nodes.iter().map(|node| node.bindings().size() * LOOKUP_STEPS).sum())?;
+                self.follow(source, nodes.into_iter().flat_map(Trie::bindings));
+            }
+            ExchangeKind::Fanout | ExchangeKind::Headers => {
+                effort.spend(trie.bindings().size() * LOOKUP_STEPS)?;
+                let bindings = trie.bindings().iter();
+                self.follow(source, bindings.filter(|it| exchange.kind == ExchangeKind::Fanout || it.matches(headers)));
+            }
             ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash => {
-                return self.follow(source, hashing::chosen(source, envelope).into_iter());
+                self.follow(source, hashing::chosen(source, envelope).into_iter());
             }
             ExchangeKind::JmsTopic => {
                 let selected = source.selectors.iter().filter(|(_, selector)| selector.matches(headers));
-                return self.follow(source, selected.map(|(binding, _)| binding));
+                self.follow(source, selected.map(|(binding, _)| binding));
             }
             ExchangeKind::Sns => {
                 let selected = source.selected(&Content::of_headers(headers));
-                return selected.into_iter().for_each(|binding| self.reach(&binding.destination));
+                selected.into_iter().for_each(|binding| self.reach(&binding.destination));
             }
-        };
-        Trie::dedup(&mut nodes);
-        let bindings = nodes.into_iter().flat_map(Trie::bindings);
-        self.follow(source, bindings.filter(|it| exchange.kind != ExchangeKind::Headers || it.matches(headers)));
+        }
+        Some(())
     }
 
     /// Follows the bindings that an exchange has selected; without any, the way to its alternate exchange.

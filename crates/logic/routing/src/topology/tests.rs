@@ -202,3 +202,27 @@ fn definitions_end_at_their_size_limit_and_free_it_again() {
     topology.run(&Request::DeleteExchange { vhost: "/".into(), name: "x1000".into(), if_unused: true }).unwrap();
     assert_eq!(topology.put_queue("q", ""), Ok(1));
 }
+
+#[test]
+fn a_brief_effort_ends_before_costly_matching_and_suffices_without_its_binding() {
+    let many: Table = (0..500).map(|number| (format!("h{number}"), Value::Void)).collect();
+    let like = format!("{{'like',{{'ident',<<\"a\">>}},<<\"%{}%\">>,no_escape}}.", "_".repeat(100));
+    let keys = Table::from([("CC", Value::Array(vec![".".repeat(99).as_str().into(); 9]))]);
+    let text = Table::from([("a", "a".repeat(9_000).as_str().into())]);
+    let cases = [
+        ("topic", Table::default(), keys),
+        ("headers", many.clone(), many),
+        ("x-jms-topic", Table::from([("rjms_erlang_selector", like.as_str().into())]), text),
+    ];
+    for (kind, arguments, headers) in cases {
+        let mut topology = with_queue();
+        topology.put_exchange(exchange("x", kind, "")).unwrap();
+        let costly = Binding { arguments, ..binding("x", "q", &"#.*.".repeat(40)) };
+        let envelope = Envelope { vhost: "/", exchange: "x", key: "", headers: Some(&headers), properties: None };
+        for is_bound in [true, false] {
+            topology.set(costly.clone(), is_bound).unwrap();
+            assert_eq!(topology.route_by(&envelope, &mut Effort::brief()).unwrap().is_none(), is_bound, "{kind}");
+            assert_eq!(topology.reached("x", "", &headers).len(), usize::from(is_bound), "{kind}");
+        }
+    }
+}

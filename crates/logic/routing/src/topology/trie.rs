@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
 
+use super::effort::{Effort, LOOKUP_STEPS};
 use super::{Binding, ExchangeKind};
 
 pub(super) type Bindings = RedBlackTreeSetSync<Arc<Binding>>;
@@ -61,10 +62,11 @@ impl Trie {
         self.children.get(key)
     }
 
-    /// Returns the nodes of a topic exchange whose patterns match a key.
-    pub(super) fn matching(&self, key: &str) -> Vec<&Self> {
+    /// Returns the nodes of a topic exchange whose patterns match a key; `None` if that takes too much effort.
+    pub(super) fn matching(&self, key: &str, effort: &mut Effort) -> Option<Vec<&Self>> {
         let (mut reached, mut next): (Vec<_>, _) = (self.entered().collect(), Vec::new());
         for word in words(key) {
+            effort.spend(10 + reached.len() * 2 * LOOKUP_STEPS)?;
             for node in reached.drain(..) {
                 let children = [word, ONE_WORD].into_iter().filter_map(|word| node.children.get(word));
                 next.extend(children.flat_map(Self::entered).chain(node.repeats.then_some(node)));
@@ -72,7 +74,7 @@ impl Trie {
             Self::dedup(&mut next);
             std::mem::swap(&mut reached, &mut next);
         }
-        reached
+        Some(reached)
     }
 
     /// Returns this node and its child for `#`, which also stands for no word.

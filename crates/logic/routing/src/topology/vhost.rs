@@ -31,6 +31,8 @@ pub(super) struct Source {
     pub(super) subscriptions: Map<Destination, Subscription>,
     /// The same bindings, if the exchange has the type `x-jms-topic`.
     pub(super) selectors: Map<Arc<Binding>, Selector>,
+    /// How often the bindings together search the headers of a message.
+    pub(super) searches: usize,
     /// The alternate exchange, by an argument or a policy.
     pub(super) alternate: Option<String>,
 }
@@ -163,6 +165,7 @@ impl Vhost {
     fn change_sets(&mut self, binding: &Binding, change: &dyn Fn(&mut Bindings)) -> Option<Usage> {
         let source = self.sources.get_mut(&binding.source)?;
         let path = trie::path(source.exchange.kind, &binding.key);
+        source.searches -= source.searches_of(binding);
         change(&mut source.bindings);
         source.trie.change(&path, change);
         if source.exchange.kind == ExchangeKind::Sns {
@@ -177,6 +180,7 @@ impl Vhost {
                 None => _ = source.selectors.remove_mut(binding),
             }
         }
+        source.searches += source.searches_of(binding);
         let mut incoming = self.by_destination.get(&binding.destination).cloned().unwrap_or_default();
         change(&mut incoming);
         if incoming.is_empty() {

@@ -61,9 +61,13 @@ impl Channel {
         self.service.payment(QuotaKind::ProducerByteRate, &|| message.size())
     }
 
-    /// Sends a message to its queues. Waits only for the client's quota.
-    pub async fn publish(&mut self, publish: Publish) -> Result<()> {
-        let outgoing = self.route(publish)?;
+    /// Sends a message to its queues. Waits only for the client's quota, and for routing that takes long.
+    pub async fn publish(&mut self, mut publish: Publish) -> Result<()> {
+        let (addresses, delay) = match self.prepare(&mut publish.message)? {
+            Some(reply) => (vec![reply], Delay::default()),
+            None => self.connection.virtual_host().route_publication(&mut publish.message).await?,
+        };
+        let outgoing = Outgoing { publish, addresses, delay };
         if !std::mem::take(&mut self.is_prepaid) {
             self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
         }
@@ -74,8 +78,9 @@ impl Channel {
         Ok(())
     }
 
-    fn route(&self, mut publish: Publish) -> Result<Outgoing> {
-        let (vhost, message) = (self.connection.virtual_host(), &mut publish.message);
+    /// Checks and completes a message. Returns its address if it is a direct reply.
+    fn prepare(&self, message: &mut Message) -> Result<Option<Address>> {
+        let vhost = self.connection.virtual_host();
         expiration_ms(message)?;
         vhost.correct_address(message);
         self.check_user_id(message)?;
@@ -84,10 +89,9 @@ impl Channel {
             && let Some(address) = replies::address_of(&message.routing_key)
         {
             vhost.check_publish("", &message.routing_key, None)?;
-            return Ok(Outgoing { publish, addresses: vec![address], delay: Delay::default() });
+            return Ok(Some(address));
         }
-        let (addresses, delay) = vhost.route_publication(message)?;
-        Ok(Outgoing { publish, addresses, delay })
+        Ok(None)
     }
 
     fn check_user_id(&self, message: &Message) -> Result<()> {

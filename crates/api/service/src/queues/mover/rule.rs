@@ -7,13 +7,16 @@ use highwater_groups::deletion::Reader;
 use highwater_metadata::{MetadataImage, SqsQueue};
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
+use highwater_runtime::admission::Holder;
 
 use super::backlog::{Letter, Source};
+use crate::matching::Matching;
 use crate::messaging::folded;
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
 use crate::queues::{Body, Pending, route_message};
 use crate::sqs::{partition_of, record};
+use crate::{Result, Service};
 
 #[derive(Clone, PartialEq)]
 pub(crate) enum Rule {
@@ -60,17 +63,20 @@ impl Rule {
     }
 
     /// Returns the targets of a letter, and sets its delay.
-    pub(super) fn route(&self, image: &MetadataImage, body: Body, letter: &mut Letter) -> Vec<Address> {
-        match self {
+    pub(super) async fn route(&self, service: &Service, body: Body, letter: &mut Letter) -> Result<Vec<Address>> {
+        Ok(match self {
             Self::Exchange(queue) if queue.options.dead_letter_exchange.is_none() => Vec::new(),
             Self::Exchange(queue) => {
-                let (addresses, delay) =
-                    route_message(image, &queue.vhost, &copy_of(queue, letter, body), true).unwrap_or_default();
+                let creator = queue.creator.0.clone().map(Holder::User);
+                let matching = Matching::new(&service.budgets, creator.as_ref());
+                let copy = copy_of(queue, letter, body);
+                let route = route_message(service.router.image(), matching, &queue.vhost, &copy, true).await?;
+                let (addresses, delay) = route.unwrap_or_default();
                 letter.delay = delay;
                 addresses
             }
             Self::Queue { target, .. } => target.iter().map(|it| Address::Partition { id: partition_of(it) }).collect(),
-        }
+        })
     }
 
     /// Stores each copy once, and returns the outcomes in order.

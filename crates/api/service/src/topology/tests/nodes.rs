@@ -11,7 +11,7 @@ impl Member {
     }
 
     fn routes(&self, key: &str) -> bool {
-        !connect(&self.client).route("amq.direct", key, None).unwrap().targets.is_empty()
+        !self.node.router().image().topology().route("/", "amq.direct", key, None).unwrap().targets.is_empty()
     }
 
     fn cut_from(&self, others: [&Self; 2], network: &MemoryNetwork) {

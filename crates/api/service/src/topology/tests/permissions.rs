@@ -83,8 +83,10 @@ fn no_declaration_leads_to_a_queue_without_a_rule() {
         assert_needs(user.delete_exchange("other", false).await, "'delete'");
 
         admin.bind(binding("team", "secret", "")).await.unwrap();
-        let seen =
-            format!("{:?}", (user.queues(), user.exchanges(), user.bindings(), user.route("team", "", None).unwrap()));
+        let seen = format!(
+            "{:?}",
+            (user.queues(), user.exchanges(), user.bindings(), user.route("team", "", None).await.unwrap())
+        );
         assert!(seen.contains("team: jobs") && !seen.contains("secret") && !seen.contains("amq."), "{seen}");
     });
 }

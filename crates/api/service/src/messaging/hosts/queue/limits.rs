@@ -34,7 +34,7 @@ impl QueueHost<'_> {
             let awaited = if length.messages == 0 { self.consumers.begin_round() } else { 0 };
             let rest = incoming.split_off(awaited.min(incoming.len()));
             incoming.iter_mut().for_each(|one| one.ttl_ms = one.ttl_ms.map(|ttl_ms| ttl_ms.max(HANDOFF_MS)));
-            incoming.extend(if refuses { self.admit(rest, length) } else { rest });
+            incoming.extend(if refuses { Box::pin(self.admit(rest, length)).await? } else { rest });
         }
         self.published.add(incoming.len(), self.now);
         self.store.append(incoming, self.links).await
@@ -54,8 +54,9 @@ impl QueueHost<'_> {
     }
 
     /// Refuses the messages for which the queue has no room, and returns the others.
-    fn admit(&mut self, mut incoming: Vec<Incoming>, mut length: Length) -> Vec<Incoming> {
+    async fn admit(&mut self, mut incoming: Vec<Incoming>, mut length: Length) -> Result<Vec<Incoming>> {
         length.messages += self.store.admitted() + self.dead_letters.unrouted_count();
+        let mut dead = Vec::new();
         incoming.retain(|one| {
             let message = &one.publication.message;
             let longer = Length { messages: length.messages + 1, bytes: length.bytes + message.body.len() as u64 };
@@ -65,12 +66,16 @@ impl QueueHost<'_> {
             }
             // A dead letter stays in its own queue, and comes again.
             if self.queue.options.overflow == Overflow::RejectPublishDlx && !one.publication.is_dead_letter {
-                self.dead_letters.add_refused(message, &self.service.memory_of(&self.queue));
+                dead.push(message.clone());
             }
             self.links.confirm(&[one.receipt()], &Stored::Full {});
             false
         });
-        incoming
+        for message in dead {
+            let memory = self.service.memory_of(&self.queue);
+            self.dead_letters.add_refused(&message, &memory).await?;
+        }
+        Ok(incoming)
     }
 
     pub(super) fn drops_head(&self) -> bool {
