@@ -49,6 +49,13 @@ test-faults *FILTERS:
 test-deploy *FILTERS:
     tests/run deploy -- "$@"
 
+# send the most expensive requests to a release build; takes pytest's options; installs from PyPI
+[positional-arguments]
+test-guards *OPTIONS:
+    cargo build --locked --release
+    HIGHWATER_BINARY=$PWD/target/release/highwater "$(tests/examples/install python target/tmp/examples)" \
+        -B -m pytest tests/guards "$@"
+
 # build the API documentation; warnings are errors
 docs:
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps

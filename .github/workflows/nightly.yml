@@ -26,6 +26,7 @@ jobs:
           - fuzz all 300
           - fuzz-kafka 1800
           - kafka-systems
+          - test-guards
           - upgrade
           - deny
     steps:

@@ -2,6 +2,7 @@
 
 mod amqp_clients;
 mod examples;
+mod guards;
 mod http;
 mod kafka_clients;
 mod listeners;

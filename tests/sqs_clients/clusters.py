@@ -50,7 +50,8 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 
 @contextlib.contextmanager
-def _running(count: int = 1, settings: dict[str, object] | None = None) -> Iterator[Nodes]:
+def running(count: int = 1, settings: dict[str, object] | None = None) -> Iterator[Nodes]:
+    """Run a cluster for the length of a block."""
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Nodes(Path(folder), count, settings or {})) as it:
         it.start()
         RUNNING.append(it)
@@ -61,7 +62,7 @@ def _running(count: int = 1, settings: dict[str, object] | None = None) -> Itera
 @pytest.fixture(scope="session")
 def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
     """Start the open cluster that tests share. They leave its nodes running."""
-    with _running(request.config.getoption("--nodes")) as shared:
+    with running(request.config.getoption("--nodes")) as shared:
         yield shared
 
 
@@ -69,4 +70,4 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
 def start() -> Iterator[Callable[..., Nodes]]:
     """Start clusters that end with the file of tests: `start(3, {"sqs.account": "000000000000"})`."""
     with contextlib.ExitStack() as stack:
-        yield lambda *arguments, **named: stack.enter_context(_running(*arguments, **named))
+        yield lambda *arguments, **named: stack.enter_context(running(*arguments, **named))

@@ -63,6 +63,11 @@ class Nodes:
 
     def start(self) -> None:
         """Start the nodes that do not run, and wait until they serve."""
+        self.spawn()
+        until("the nodes serve", lambda: all(map(self._serves, self.ids)))
+
+    def spawn(self) -> None:
+        """Start the nodes that do not run."""
         for node in set(self.ids) - set(self._running):
             settings: dict[str, object] = {f"{it}.listen": self.address(it, node) for it in LISTENERS}
             settings["data.dir"] = str(self.folder / f"node-{node}")
@@ -72,7 +77,10 @@ class Nodes:
             config.write_text("".join(f"{key} = {json.dumps(it)}\n" for key, it in (settings | self.settings).items()))
             with config.with_suffix(".log").open("ab") as log:
                 self._running[node] = subprocess.Popen([BINARY, "server", "--config", config], stdout=log, stderr=log)
-        until("the nodes serve", lambda: all(map(self._serves, self.ids)))
+
+    def pid(self, node: int = 1) -> int:
+        """Return the id of a node's process."""
+        return self._running[node].pid
 
     def _serves(self, node: int) -> bool:
         assert self._running[node].poll() is None, self.log(node)

@@ -1,0 +1,22 @@
+//! The most expensive requests of every front against a node under a cap on memory: the checks in `tests/guards`.
+
+use crate::sqs_clients::run_pytest;
+
+/// The tests' build of the fronts is not optimized, and several times slower. `just test-guards` allows one second.
+const WAIT: &str = "--seconds=5";
+const OWN_PORTS: &str = "grpc or kafka or amqp or redis";
+
+#[test]
+fn no_request_to_a_binary_protocol_stops_a_node() {
+    run_pytest("guards", &[WAIT, "test_operations.py", "-k", OWN_PORTS], |_| {});
+}
+
+#[test]
+fn no_request_to_the_http_port_stops_a_node() {
+    run_pytest("guards", &[WAIT, "test_operations.py", "-k", &format!("not ({OWN_PORTS})")], |_| {});
+}
+
+#[test]
+fn no_stored_data_stops_a_node() {
+    run_pytest("guards", &[WAIT, "test_stored.py"], |_| {});
+}
