@@ -10,7 +10,6 @@ use highwater_groups::queue::{Answer, Command, Ending, GroupId, Queue};
 use highwater_notation::condition::{Condition, RecordParts};
 use highwater_proto::v1::position::{At, End};
 use highwater_proto::{methods, v1};
-use highwater_runtime::blocking;
 use highwater_types::batch::Record;
 use highwater_types::{FeatureLevel, Offset, OffsetRange, TopicName};
 use tokio::time::{sleep, sleep_until};
@@ -189,12 +188,14 @@ impl LedPartition {
             offsets.get(searched).copied().or(offsets.last().map(|last| last.saturating_add(1))).unwrap_or(Offset::MAX);
         let span = TimeSpan::of(request);
         records.retain(|record| span.contains(record) && is_for(record, &request.topic, &group));
-        let matched = blocking(move || records.into_iter().map(|it| (meets(&it, &conditions), it)).collect::<Vec<_>>());
+        let matched = service
+            .matching()
+            .aside(move || records.into_iter().map(|it| (meets(&it, &conditions), it)).collect::<Vec<_>>());
         let declared = service.declared(&request.topic, &request.group).filter(|_| !request.validate_only);
         let (mut room, mut done) =
             (Room::of(declared.as_ref(), self.handle.open_messages(queue)), v1::ReplayResponse::default());
         let (mut verdicts, mut chosen) = (Vec::new(), Vec::new());
-        for (is_met, record) in matched.await.map_err(|_| ApiError::shutting_down())? {
+        for (is_met, record) in matched.await? {
             let verdict = if is_met { verdict(queue, record.offset, request) } else { Verdict::Unmatched };
             if verdict == Verdict::Replay
                 && (chosen.len() == max || !room.take(record.value.as_ref().map_or(0, |it| it.len())))

@@ -106,7 +106,7 @@ impl DeadSearch {
                 let stored = dead.record.clone().filter(|_| is_raw);
                 let topic = self.topic_of(&dead).to_owned();
                 client.decode(&topic, dead.record.as_mut()).await;
-                if has(&dead, &needle) {
+                if has(&dead, &needle).await? {
                     dead.record = stored.or(dead.record);
                     found_bytes += dead.encoded_len();
                     found.messages.push(dead);
@@ -123,10 +123,12 @@ impl DeadSearch {
     }
 }
 
-fn has(dead: &v1::DeadMessage, needle: &Needle) -> bool {
+async fn has(dead: &v1::DeadMessage, needle: &Needle) -> Result<bool> {
+    if needle.finds(dead.record.as_ref().unwrap_or(&v1::Record::default())).await? {
+        return Ok(true);
+    }
     let mut attempts = dead.status.iter().flat_map(|status| &status.journal);
-    needle.is_in_record(dead.record.as_ref().unwrap_or(&v1::Record::default()))
-        || attempts.any(|attempt| needle.is_in(attempt.reason.as_bytes()))
+    Ok(attempts.any(|attempt| needle.is_in(attempt.reason.as_bytes())))
 }
 
 /// Why a message is dead.

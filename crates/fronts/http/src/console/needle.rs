@@ -4,15 +4,20 @@ use std::borrow::Cow;
 
 use highwater_notation::condition::{Condition, RecordParts, is_meant_as_condition};
 use highwater_proto::v1;
+use highwater_runtime::blocking;
 use highwater_service::queues::ids::has_id;
 use memchr::memmem::Finder;
+use prost::Message as _;
 
 use super::escapes::unescaped;
 use crate::problem::{Problem, Result};
 
 /// How often escapes are replaced: JSON in a string of other JSON has them twice.
 const LEVELS_MAX: usize = 3;
+/// The most work on a thread for requests: the bytes of a record times those of the text, which may have many comparisons.
+const INLINE_WORK_MAX: usize = 1 << 20;
 
+#[derive(Clone)]
 pub(super) struct Needle {
     finder: Finder<'static>,
     text: String,
@@ -48,7 +53,18 @@ impl Needle {
     }
 
     /// Returns whether the key, the value or a header of a record has the text, or it meets the condition.
-    pub(super) fn is_in_record(&self, record: &v1::Record) -> bool {
+    /// The caller has a turn among the searches.
+    pub(super) async fn finds(&self, record: &v1::Record) -> Result<bool> {
+        if record.encoded_len() * self.text.len() <= INLINE_WORK_MAX {
+            tokio::task::consume_budget().await;
+            return Ok(self.is_in_record(record));
+        }
+        let needle = self.clone();
+        let record = record.clone();
+        blocking(move || needle.is_in_record(&record)).await.map_err(Problem::internal)
+    }
+
+    fn is_in_record(&self, record: &v1::Record) -> bool {
         let headers = record.headers.iter().flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
         let mut parts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
         let value = record.value.as_deref();

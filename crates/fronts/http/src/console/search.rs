@@ -121,7 +121,7 @@ impl Search {
             found.scanned += 1;
             let shown =
                 if is_raw && self.search.is_empty() { None } else { client.decoded(&self.topic, &record).await };
-            if needle.is_in_record(shown.as_ref().unwrap_or(&record))
+            if needle.finds(shown.as_ref().unwrap_or(&record)).await?
                 && by_id != Some((reader.partition, record.offset))
             {
                 let record = shown.filter(|_| !is_raw).unwrap_or(record);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use highwater_groups::queue::{Entry, EntryState};
 use highwater_notation::condition::{Cause, DeadCondition, DeadTest, Death, RecordParts};
 use highwater_proto::v1;
-use highwater_runtime::blocking;
 use highwater_types::batch::Record;
 use highwater_types::{Offset, OffsetRange, PartitionId, Timestamp};
 
@@ -14,7 +13,7 @@ use crate::queues::partitions::offset_of;
 use crate::queues::selection::parse_conditions;
 use crate::queues::status::cause_to_wire;
 use crate::reasons::pattern;
-use crate::{ApiError, Result};
+use crate::{ApiError, Result, Service};
 
 /// A filter, for one partition of a queue.
 #[derive(Clone)]
@@ -123,6 +122,7 @@ impl Filter {
     /// Returns the messages that have the key and meet the conditions. The records are in the order of their offsets.
     pub(super) async fn select(
         &self,
+        service: &Service,
         mut messages: Vec<(Offset, v1::MessageStatus)>,
         records: Vec<Record>,
     ) -> Result<Vec<(Offset, v1::MessageStatus)>> {
@@ -130,14 +130,14 @@ impl Filter {
             return Ok(messages);
         }
         let filter = self.clone();
-        let selected = blocking(move || {
+        let selected = service.matching().aside(move || {
             messages.retain(|(offset, status)| {
                 let index = records.binary_search_by_key(offset, |record| record.offset).ok();
                 filter.is_selected(*offset, status, index.and_then(|index| records.get(index)))
             });
             messages
         });
-        selected.await.map_err(|_| ApiError::shutting_down())
+        selected.await
     }
 
     fn is_selected(&self, offset: Offset, status: &v1::MessageStatus, record: Option<&Record>) -> bool {

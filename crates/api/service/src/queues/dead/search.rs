@@ -52,7 +52,7 @@ impl LedPartition {
         let filter = Filter::of(wanted, name, self.number, service.clock.now())?;
         let mut found = match filter.names_other_queue() {
             true => Found::default(),
-            false => self.dead_here(group, filter.clone(), max).await?,
+            false => self.dead_here(service, group, filter.clone(), max).await?,
         };
         // The backlog of a queue for workers is not searched without a reason.
         let is_asked_for = filter.names_other_queue() || !filter.fields.offsets.is_empty();
@@ -61,7 +61,7 @@ impl LedPartition {
             && let Some(declared) = declared
             && (is_asked_for || self.holds_dead_letters(service, group, &declared).await)
         {
-            let waiting = self.dead_elsewhere(group, (&declared, &Targets::of(&image)), filter, max).await?;
+            let waiting = self.dead_elsewhere(service, group, (&declared, &Targets::of(&image)), filter, max).await?;
             found.messages.extend(waiting.messages);
             found.messages.sort_by_key(|(offset, _)| *offset);
             found.next = found.next.into_iter().chain(waiting.next).min();
@@ -70,7 +70,7 @@ impl LedPartition {
     }
 
     /// Finds the messages that have died in this queue.
-    async fn dead_here(&self, group: &GroupId, mut filter: Filter, max: usize) -> Result<Found> {
+    async fn dead_here(&self, service: &Service, group: &GroupId, mut filter: Filter, max: usize) -> Result<Found> {
         let mut found = Found::default();
         let part = if filter.needs_selection() { RECORDS_AT_ONCE } else { max.saturating_add(1) };
         loop {
@@ -93,7 +93,7 @@ impl LedPartition {
                 some.truncate(searched);
                 next = offsets.get(searched).copied().or(next);
             }
-            found.messages.extend(filter.select(some, records).await?);
+            found.messages.extend(filter.select(service, some, records).await?);
             match next {
                 Some(next) if found.messages.len() <= max => filter.range = OffsetRange::new(next, filter.range.end),
                 _ => return Ok(found.limited_to(max)),
@@ -104,6 +104,7 @@ impl LedPartition {
     /// Finds the messages that wait in a dead-letter queue. Those that a worker has are being dealt with.
     async fn dead_elsewhere(
         &self,
+        service: &Service,
         group: &GroupId,
         (declared, targets): (&Declared, &Targets<'_>),
         filter: Filter,
@@ -128,7 +129,7 @@ impl LedPartition {
             let dead = pasts.filter(|(_, past)| targets.is_dead_letter(declared, past, used));
             let statuses = dead.map(|(offset, past)| (offset, past.into_status()));
             let matching = statuses.filter(|(_, status)| filter.matches_status(status)).collect();
-            found.messages.extend(filter.select(matching, records).await?);
+            found.messages.extend(filter.select(service, matching, records).await?);
             if found.messages.len() > max {
                 break;
             }
