@@ -4,16 +4,18 @@ use crate::sqs_clients::run_pytest;
 
 /// The tests' build of the fronts is not optimized, and several times slower. `just test-guards` allows one second.
 const WAIT: &str = "--seconds=5";
+/// The forms that take the most memory. `just test-guards` sends all.
+const FORMS: &str = "--forms=most equal|some different|beside|JSON";
 const OWN_PORTS: &str = "grpc or kafka or amqp or redis";
 
 #[test]
 fn no_request_to_a_binary_protocol_stops_a_node() {
-    run_pytest("guards", &[WAIT, "test_operations.py", "-k", OWN_PORTS], |_| {});
+    run_pytest("guards", &[WAIT, FORMS, "test_operations.py", "-k", OWN_PORTS], |_| {});
 }
 
 #[test]
 fn no_request_to_the_http_port_stops_a_node() {
-    run_pytest("guards", &[WAIT, "test_operations.py", "-k", &format!("not ({OWN_PORTS})")], |_| {});
+    run_pytest("guards", &[WAIT, FORMS, "test_operations.py", "-k", &format!("not ({OWN_PORTS})")], |_| {});
 }
 
 #[test]

@@ -12,6 +12,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the options."""
     parser.addoption("--seconds", type=float, default=1, help="how long the other user may have to wait")
     parser.addoption("--at-once", type=int, default=1, help="how many copies of each request are sent together")
+    parser.addoption("--forms", default="", help="a regular expression that selects forms, such as 'dense JSON'")
     parser.addoption("--operations", default="", help="a regular expression that selects operations")
 
 

@@ -4,6 +4,7 @@ A request is a tree of dicts (fields), lists, `Entries` (maps), texts and consta
 until the request has the largest size that its front accepts.
 """
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -100,7 +101,7 @@ def _largest(case: Case, tree: dict | list, path: Path, grow: Callable[[int], ob
     return encode(max(1, min(count_max, int((case.bytes_max * 0.97 - least) / step))))
 
 
-def _of_list(case: Case, path: Path, items: list) -> Iterator[tuple[str, bytes]]:
+def _of_list(case: Case, path: Path, items: list) -> Iterator[tuple[str, Callable[[], bytes]]]:
     def copies(item: object, count: int) -> list:
         return type(items)([Many(item, count)])
 
@@ -110,27 +111,30 @@ def _of_list(case: Case, path: Path, items: list) -> Iterator[tuple[str, bytes]]
     for inner, text in _texts(first)[:1]:
         kinds["different"] = _replaced(first, inner, text + MARK)
     for kind, item in kinds.items():
-        yield f"the most {kind} items", _largest(case, case.usual, path, partial(copies, item), count_max)
+        yield f"the most {kind} items", partial(_largest, case, case.usual, path, partial(copies, item), count_max)
         if kind != "empty":
-            yield f"some {kind} items", _largest(case, case.usual, path, partial(copies, item), ITEMS_MODEST)
+            yield f"some {kind} items", partial(_largest, case, case.usual, path, partial(copies, item), ITEMS_MODEST)
     for other, _ in _texts(case.usual):
         if other[:-1] == path[: len(other) - 1] and len(other) <= len(path):
             tree = _replaced(case.usual, other, REPEATED_TEXT[: case.text_bytes_max])
-            yield f"items beside a long {other[-1]}", _largest(case, tree, path, partial(copies, first), count_max)
+            yield (
+                f"items beside a long {other[-1]}",
+                partial(_largest, case, tree, path, partial(copies, first), count_max),
+            )
 
 
-def _of_text(case: Case, path: Path, text: str) -> Iterator[tuple[str, bytes]]:
+def _of_text(case: Case, path: Path, text: str) -> Iterator[tuple[str, Callable[[], bytes]]]:
     count_max = case.text_bytes_max // 8 - len(text)
-    yield "a long text", _largest(case, case.usual, path, lambda count: text + "aaaaaaaa" * count, count_max)
-    yield "dense JSON", _largest(case, case.usual, path, dense_json, count_max - 2)
+    yield "a long text", partial(_largest, case, case.usual, path, lambda count: text + "aaaaaaaa" * count, count_max)
+    yield "dense JSON", partial(_largest, case, case.usual, path, dense_json, count_max - 2)
 
 
-def expensive_requests(case: Case) -> Iterator[tuple[str, bytes]]:
-    """Return the expensive forms of a request, each with its description."""
+def expensive_requests(case: Case, forms: str = "") -> Iterator[tuple[str, bytes]]:
+    """Return the expensive forms of a request that match a pattern, each with its description."""
     seen = set()
     for path, part in _places(case.usual):
         if isinstance(part, str | list) and part:
-            for form, request in (_of_text if isinstance(part, str) else _of_list)(case, path, part):
-                if hash(request) not in seen:
+            for form, make in (_of_text if isinstance(part, str) else _of_list)(case, path, part):
+                if re.search(forms, form) and hash(request := make()) not in seen:
                     seen.add(hash(request))
                     yield f"{form} in {'.'.join(map(str, path))}", request

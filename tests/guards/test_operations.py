@@ -20,7 +20,7 @@ def test_the_most_expensive_requests(front, scene, pytestconfig):
         operations.add(operation)
         if not re.search(pytestconfig.getoption("--operations"), operation):
             continue
-        for form, request in expensive_requests(case):
+        for form, request in expensive_requests(case, pytestconfig.getoption("--forms")):
             for user in SENDERS:
                 scene.withstands(f"{operation} by {user} with {form}", partial(case.send, user, request))
         answer = scene.withstands(f"{operation} as usual", partial(case.send, APP, case.encode(case.usual)))

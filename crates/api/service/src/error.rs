@@ -57,7 +57,7 @@ pub(crate) enum Cause {
 }
 
 /// Leaves out the middle of a message that quotes a huge part of its request.
-fn shortened(message: String) -> String {
+pub(crate) fn shortened(message: String) -> String {
     const END_BYTES: usize = 4 << 10;
     if message.len() <= 3 * END_BYTES {
         return message;

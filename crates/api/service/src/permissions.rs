@@ -183,7 +183,8 @@ impl Service {
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
         let Access { operation, resource, is_prefix, .. } = access;
-        let name = crate::management::printable(access.shown_name());
+        let name = crate::error::shortened(access.shown_name().to_owned());
+        let name = crate::management::printable(&name);
         let thing = match (resource, is_prefix) {
             (ResourceKind::Cluster, _) => "the cluster".to_owned(),
             (_, true) => format!("all of '{resource}:{name}*'"),

@@ -10,6 +10,7 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of};
 use crate::rejection::rejected;
+use crate::repeated::distinct;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// Lists the transactional ids that this node coordinates; tools ask every node.
@@ -40,7 +41,7 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
 
 pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let mut results = BTreeMap::new();
-    for id in call.body.array(Reader::text)? {
+    for id in distinct(call.body.array(Reader::text)?) {
         let request = v1::DescribeTransactionRequest { transactional_id: id.clone() };
         let found = context.client.describe_transaction(request).await.map_err(|failure| match failure.code {
             ErrorCode::UnknownTransactionalId => Refusal::new(KafkaCode::TRANSACTIONAL_ID_NOT_FOUND, failure.message),
