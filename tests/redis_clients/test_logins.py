@@ -76,7 +76,7 @@ def test_rules_name_keys_and_channels_as_their_clients_do(node, key):
     for command in commands:
         client.execute_command(*command)
     assert len(client.keys()) == 1
-    topics = [it["name"] for it in node.rows("topic list") if it["name"].startswith(key)]
+    topics = [it["topic"] for it in node.rows("topic list")[0] if it["topic"].startswith(key)]
     assert len(topics) == 2
     node.command(f"acl allow {key} all topic:*")
     node.command(f"acl deny {key} all topic:{key}:a%20b topic:{key}:later topic:{key}:ops:channel")

@@ -103,7 +103,8 @@ def test_tags_decide_about_the_api_and_policies(cluster, is_from_an_earlier_rele
     policy = {"pattern": user, "definition": {"max-length": 1}}
     for tags, seeing, setting in [("", 401, 401), ("management", 200, 401), ("policymaker", 200, 201)]:
         manage(cluster, "PUT", f"users/{user}", {"tags": tags})
-        assert manage(cluster, "GET", "overview", login=f"{user}:secret")[0] == seeing
+        for path in ("overview", "user-limits", "policies"):
+            assert manage(cluster, "GET", path, login=f"{user}:secret")[0] == seeing
         assert manage(cluster, "PUT", f"policies/%2F/{user}", policy, f"{user}:secret")[0] == setting
     assert manage(cluster, "PUT", f"queues/%2F/{user}", {"durable": True}, f"{user}:secret")[0] == 201
     assert manage(cluster, "PUT", f"permissions/%2F/{user}", patterns | {"configure": "^$"})[0] == 204

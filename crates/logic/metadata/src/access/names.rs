@@ -85,7 +85,7 @@ impl<'a> OtherNames<'a> {
                 return self.known.iter().chain(&self.further).any(|name| overlaps(text, name));
             }
             // The topic may get its stream or its queue later.
-            !has_suffix(text)
+            !has_suffix(&rule.name)
                 && queue_names::topics_of(text, rule.is_prefix).iter().any(|topic| overlaps(topic, &access.name))
         };
         // The slash at the beginning of a denial may also be part of a name.
