@@ -68,5 +68,7 @@ fn dead_letters_that_have_moved_are_not_denied_under_the_name_of_their_source() 
     assert_eq!(run("dlq list other -o json").ok().text(), "");
     refused(&run("dlq show mail --partition 0 --offset 0"), 1, &["moved to 'dead'", "died-in=mail"]);
     assert!(run("dlq show dead --offset 0 --where died-in=mail").ok().text().contains("hello"));
+    // An imported queue that nobody uses gets its queue group in the background.
+    crate::until("it has its queue group", || !run("dlq list other --offset 0").text().is_empty());
     assert!(run("dlq list other --offset 0").ok().text().contains("no dead messages"));
 }
