@@ -61,12 +61,15 @@ pub(crate) fn answer(words: &[OsString]) -> Result<bool, CliError> {
     // What follows `--` is the line.
     let line: Vec<OsString> = words.iter().skip_while(|word| *word != OsStr::new("--")).skip(1).cloned().collect();
     let folder = std::env::current_dir().ok();
-    let answered = CompleteEnv::with_factory(|| tree(&line)).var(VARIABLE).try_complete(words, folder.as_deref());
+    // The library removes the variable before it asks for names.
+    let is_bash = std::env::var_os(VARIABLE).is_some_and(|shell| shell == "bash");
+    let answered =
+        CompleteEnv::with_factory(|| tree(&line, is_bash)).var(VARIABLE).try_complete(words, folder.as_deref());
     answered.map_err(|error| CliError::Usage(format!("the line cannot be completed: {error}")))
 }
 
 /// Returns the subcommands with the names that complete their arguments.
-fn tree(line: &[OsString]) -> Command {
+fn tree(line: &[OsString], is_bash: bool) -> Command {
     let defaults = Defaults::load(line).unwrap_or_default();
     let servers = match option(line, "--server") {
         Some(servers) => servers.split(',').map(str::to_owned).collect(),
@@ -76,7 +79,7 @@ fn tree(line: &[OsString]) -> Command {
     let access = options.map(|(name, id)| option(line, name).or_else(|| defaults.access.get(id).map(str::to_owned)));
     let connect = ConnectArgs::new(servers, AccessArgs::of(access));
     let line = line.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    with_names(command(&defaults), "", &Line { words: line, connect })
+    with_names(command(&defaults), "", &Line { words: line, connect, is_bash })
 }
 
 fn with_names(command: Command, path: &str, line: &Line) -> Command {
@@ -100,6 +103,7 @@ fn with_names(command: Command, path: &str, line: &Line) -> Command {
 struct Line {
     words: Vec<String>,
     connect: ConnectArgs,
+    is_bash: bool,
 }
 
 /// The names that complete an argument.
@@ -145,9 +149,8 @@ impl Names {
             }
         };
         // Other users choose the names of groups. One must not become an option, and only bash does not quote by itself.
-        let is_bash = std::env::var_os(VARIABLE).is_some_and(|shell| shell == "bash");
         let offered = names.into_iter().filter(|name| !name.starts_with('-') && !name.contains(is_active));
-        let words = offered.map(|name| if is_bash { shell_word(&name) } else { name });
+        let words = offered.map(|name| if line.is_bash { shell_word(&name) } else { name });
         words.map(CompletionCandidate::new).collect()
     }
 
