@@ -209,7 +209,8 @@ fn put_membership(out: &mut FrameWriter, membership: Option<&MembershipEntry>) {
 fn read_membership(input: &mut FrameReader) -> Result<Option<MembershipEntry>, Malformed> {
     let Some(id) = read_id(input)? else { return Ok(None) };
     let bytes = input.u32()? as usize;
-    Ok(Some((id, input.bytes(bytes)?)))
+    // A slice would keep the whole checkpoint in memory for as long as the replica runs.
+    Ok(Some((id, Bytes::copy_from_slice(&input.bytes(bytes)?))))
 }
 
 fn read_offset(input: &mut FrameReader) -> Result<Offset, Malformed> {

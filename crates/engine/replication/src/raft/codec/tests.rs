@@ -116,3 +116,11 @@ fn data_that_is_cut_or_newer_is_refused() {
     let newer = Bytes::from_static(&[2; 18]);
     assert_eq!(decode_vote(newer), Err(DecodeError::UnknownVersion { what: "vote", version: 2 }));
 }
+
+#[test]
+fn only_the_state_keeps_the_bytes_of_a_checkpoint() {
+    let file = Bytes::copy_from_slice(&encode_checkpoint(&checkpoint()));
+    let mut decoded = decode_checkpoint(file.clone()).unwrap();
+    drop(std::mem::take(&mut decoded.state));
+    assert!(file.is_unique());
+}
