@@ -19,7 +19,7 @@ const UNBOUNDED: [(&str, &str); 10] = [
 ];
 
 /// The beginnings of the paths that may have such calls.
-const EXEMPT: [&str; 9] = [
+const EXEMPT: [&str; 12] = [
     // These are not part of a node.
     "crates/apps/cli/",
     "crates/apps/client/",
@@ -30,7 +30,12 @@ const EXEMPT: [&str; 9] = [
     "crates/fronts/http/src/api/publish/batch.rs",
     "crates/fronts/redis/src/fields.rs",
     "crates/fronts/sqs/src/tree.rs",
-    // Its patterns come from the node's settings.
+    // It reads only a string.
+    "crates/base/notation/src/condition/syntax.rs",
+    // It compiles only the policies that earlier releases have stored.
+    "crates/logic/routing/src/topology/policy/pattern.rs",
+    // These read the node's own settings.
+    "crates/apps/server/src/config/layer.rs",
     "crates/api/service/src/login/certificates.rs",
 ];
 

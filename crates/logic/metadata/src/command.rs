@@ -36,6 +36,7 @@ const FORMAT: u8 = 1;
 
 /// A request to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "only the few commands in flight exist at a time")]
 pub enum Command {
     /// Forms the cluster with its first nodes. This is possible only once.
     FormCluster {

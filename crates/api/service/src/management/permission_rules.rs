@@ -132,7 +132,8 @@ mod tests {
     fn permissions_are_read_back_from_their_rules_and_leave_other_rules_alone() {
         let patterns = [[".*", ".*", ".*"], ["", r"^amq\.gen.*|^orders$", r"^amq\.topic$|^shop\..*"], ["", "", ""]];
         for (default, shop) in patterns.into_iter().flat_map(|one| patterns.map(|other| (one, other))) {
-            let (default, shop) = (permissions("/", default), permissions("shop", shop));
+            let default = permissions("/", default);
+            let shop = permissions("shop", shop);
             let mut all: BTreeSet<_> =
                 rules_for(&default).unwrap().into_iter().chain(rules_for(&shop).unwrap()).collect();
             all.extend(

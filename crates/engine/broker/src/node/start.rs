@@ -132,20 +132,19 @@ impl Node {
         metadata: Metadata,
     ) -> (Self, mpsc::Receiver<ConsumerQuery>) {
         let (clock, peers, tls) = (options.clock.clone(), base.peers.clone(), options.network.tls.clone());
-        let (replica, image, controller) =
-            (metadata.replica.clone(), metadata.image.clone(), metadata.controller.clone());
+        let replica = metadata.replica.clone();
         let table = watch::Sender::new(OpenPartitions::new());
         let open = table.subscribe();
         let replicas = LocalReplicas::new(replica.clone(), open.clone());
         let reassignment = ReassignmentExecutor::new(
-            controller.clone(),
+            metadata.controller.clone(),
             replica.clone(),
             open.clone(),
             clock.clone(),
             gate.clone(),
             peers.clone(),
         );
-        let router = Router::new(identity.node, image.clone(), open, gate);
+        let router = Router::new(identity.node, metadata.image.clone(), open, gate);
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
@@ -155,16 +154,16 @@ impl Node {
             router: router.clone(),
             transactions: transactions.clone(),
             replica,
-            image: image.clone(),
-            controller,
+            image: metadata.image.clone(),
+            controller: metadata.controller.clone(),
             cluster_description: cluster_description.clone(),
         });
-        let (readers, queries) = TopicReaders::new(image.clone());
+        let (readers, queries) = TopicReaders::new(metadata.image.clone());
         let partitions = Partitions::new(PartitionsSpec {
             node: identity.node,
             data: Arc::clone(&base.data),
             clock,
-            images: image,
+            images: metadata.image.clone(),
             table,
             stopped: router.stopped.clone(),
             failures: base.failures.clone(),

@@ -132,5 +132,5 @@ pub(super) fn concerns(rule: &AccessRule, access: &Access<'_>) -> bool {
 /// Returns the rest of a prefix that begins with `/`, which no topic does. Such a rule is only about the names of the virtual
 /// host `/`, while a short prefix such as `a` would also cover the `amq.` of all others. Needs feature level 17.
 pub(crate) fn prefix_in_default_vhost(rule: &AccessRule) -> Option<&str> {
-    rule.name.strip_prefix(DEFAULT_VHOST).filter(|_| rule.is_prefix && rule.resource == ResourceKind::Topic)
+    if rule.is_prefix && rule.resource == ResourceKind::Topic { rule.name.strip_prefix(DEFAULT_VHOST) } else { None }
 }
