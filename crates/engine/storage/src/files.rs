@@ -13,6 +13,11 @@ use crate::error::{Damage, FileError, FileStep};
 const LARGE_BYTES: usize = 4 << 20;
 const MAPPED_BYTES: usize = 32 << 20;
 
+/// Returns an empty buffer for the contents of a file, whose memory does not stay with the thread if it is large.
+pub fn file_buffer(bytes: usize) -> Vec<u8> {
+    Vec::with_capacity(if bytes > LARGE_BYTES { bytes.max(MAPPED_BYTES) } else { bytes })
+}
+
 /// Turns the error for a missing file or folder into `None`.
 pub(crate) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -52,7 +57,7 @@ pub(crate) fn read_open(file: &dyn DiskFile, path: &Path, bytes_max: u64) -> Res
     let found = file.size().map_err(FileError::io(FileStep::Read, path))?;
     let bytes = usize::try_from(found).ok().filter(|_| found <= bytes_max);
     let bytes = bytes.ok_or_else(|| FileError::damaged(path, Damage::BadLength { expected: bytes_max, found }))?;
-    let mut buffer = Vec::with_capacity(if bytes > LARGE_BYTES { bytes.max(MAPPED_BYTES) } else { bytes });
+    let mut buffer = file_buffer(bytes);
     buffer.resize(bytes, 0);
     let read = file.read_at(0, &mut buffer).map_err(FileError::io(FileStep::Read, path))?;
     buffer.truncate(read);

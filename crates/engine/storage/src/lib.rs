@@ -41,6 +41,7 @@ pub use data_dir::{DataDir, DataDirOptions, DataDirReport, FIRST_PASSWORD, LOCAL
 pub use disk::give_back_free_memory;
 pub use entry::{Boundary, Entry, EntryKind, MembershipEntry, NewEntry};
 pub use error::{Damage, FileError, FileStep, REPAIR_THE_LOG, REPLACE_THE_NODE};
+pub use files::file_buffer;
 pub use flush::{
     DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, Hold, JournalOptions, OnDurable, PendingCopy,
     SyncFilesystem,

@@ -1,4 +1,4 @@
-//! Sealed files: small files with a checksum that are replaced as a whole, such as manifest, identity and checkpoint.
+//! Sealed files: files with a checksum that are replaced as a whole, such as manifest, identity and checkpoint.
 //!
 //! Owns: their header, their checksum, and the safe way to replace a file. Never: interprets a payload, or treats an
 //! unreadable file as a missing one.
@@ -6,7 +6,7 @@
 //! ```text
 //!   0        8         10      12       16      20
 //!   | magic  | version | kind  | length | crc32 | payload ... |      little endian
-//!   crc32 covers everything but itself
+//!   crc32 covers everything but itself; length is that of the payload, modulo 2^32
 //! ```
 //!
 //! Invariants:
@@ -38,7 +38,7 @@ pub const HEADER_BYTES: usize = 20;
 const LENGTH_AT: usize = 12;
 const CHECKSUM_AT: usize = 16;
 
-/// Maximum payload length. With a larger payload, computing the checksum would take too long.
+/// Maximum payload length, except for a checkpoint, which is as large as the memory budgets let its state become.
 pub const PAYLOAD_BYTES_MAX: usize = 256 << 20;
 
 /// Kinds of sealed files. The numbers are stored on disk and never change their meaning.
@@ -66,6 +66,10 @@ pub enum FileKind {
 }
 
 impl FileKind {
+    const fn payload_bytes_max(self) -> usize {
+        if matches!(self, Self::Checkpoint) { usize::MAX - HEADER_BYTES } else { PAYLOAD_BYTES_MAX }
+    }
+
     /// Returns the newest version of the payload that this build reads.
     pub const fn version(self) -> u16 {
         match self {
@@ -91,7 +95,7 @@ pub struct Sealed {
 /// rename, a restart may find either the old or the new contents, so the caller must stop writing (poison).
 ///
 /// # Panics
-/// When `payload` is longer than [`PAYLOAD_BYTES_MAX`], which is a bug of the caller.
+/// When `payload` is no checkpoint and longer than [`PAYLOAD_BYTES_MAX`], which is a bug of the caller.
 pub fn write(disk: &dyn Disk, path: &Path, kind: FileKind, payload: &[u8]) -> Result<(), FileError> {
     write_version(disk, path, kind, kind.version(), payload)
 }
@@ -141,13 +145,18 @@ pub(crate) fn seal(kind: FileKind, payload: &[u8]) -> Vec<u8> {
     [&encode_header(kind, kind.version(), payload), payload].concat()
 }
 
+/// The size of the file supplies the higher bits, and the checksum confirms them.
+fn length_field(payload_bytes: usize) -> u32 {
+    length_on_disk(payload_bytes & 0xFFFF_FFFF)
+}
+
 fn encode_header(kind: FileKind, version: u16, payload: &[u8]) -> Vec<u8> {
-    assert!(payload.len() <= PAYLOAD_BYTES_MAX, "a sealed file of {} bytes", payload.len());
+    assert!(payload.len() <= kind.payload_bytes_max(), "a sealed file of {} bytes", payload.len());
     let mut header = Vec::with_capacity(HEADER_BYTES);
     header.put_slice(&MAGIC);
     header.put_u16_le(version);
     header.put_u16_le(kind as u16);
-    header.put_u32_le(length_on_disk(payload.len()));
+    header.put_u32_le(length_field(payload.len()));
     let checksum = checksum(0, &[&header, payload]);
     header.put_u32_le(checksum);
     header
@@ -194,7 +203,7 @@ fn write_temporary(
 /// # Errors
 /// [`FileError::Damaged`], [`FileError::NewerFormat`], or an error of the disk.
 pub fn read(disk: &dyn Disk, path: &Path, kind: FileKind) -> Result<Option<Sealed>, FileError> {
-    let bytes = files::read(disk, path, (HEADER_BYTES + PAYLOAD_BYTES_MAX) as u64)?;
+    let bytes = files::read(disk, path, (HEADER_BYTES + kind.payload_bytes_max()) as u64)?;
     bytes.map(|bytes| decode(path, kind, bytes)).transpose()
 }
 
@@ -240,7 +249,7 @@ pub fn decode(path: &Path, kind: FileKind, bytes: Bytes) -> Result<Sealed, FileE
     header.advance(MAGIC.len());
     let (version, found_kind, length) = (header.get_u16_le(), header.get_u16_le(), header.get_u32_le());
     let expected = HEADER_BYTES as u64 + u64::from(length);
-    if found != expected {
+    if length_field(bytes.len() - HEADER_BYTES) != length {
         return damaged(Damage::BadLength { expected, found });
     }
     if verified_checksum(&bytes, CHECKSUM_AT).is_none() {

@@ -258,3 +258,18 @@ fn an_approximate_trim_that_keeps_nothing_empties_the_stream() {
         }
     });
 }
+
+#[test]
+fn a_sorted_set_whose_checkpoint_is_deferred_comes_back_after_a_power_cut() {
+    simulate(1, async |cluster| {
+        let members: Vec<_> = (0..200).map(|score| format!("{score} {score:0500}")).collect();
+        let add = format!("ZADD @ {}", members.join(" "));
+        assert_eq!(ask(cluster, 0, &add).await, Some(Value::Number(200)));
+        let partitions = || cluster.machine(0).serving().unwrap().router.open_partitions();
+        until("it is saved", async || partitions().iter().all(|(_, it)| !it.replica().is_ahead_of_checkpoint())).await;
+        cluster.set(0, Power::Off);
+        pass_seconds(1).await;
+        cluster.mend().await;
+        assert_eq!(ask(cluster, 0, &add).await, Some(Value::Number(0)), "none is new");
+    });
+}

@@ -8,7 +8,7 @@ use highwater_storage::Entry;
 use tokio::sync::watch;
 
 use crate::peer::ClusterLevel;
-use crate::raft::{ApplyError, GroupState, RestoreError};
+use crate::raft::{ApplyError, FrozenState, GroupState, RestoreError};
 
 /// The image that results from the committed entries.
 #[derive(Debug)]
@@ -55,6 +55,11 @@ impl GroupState for MetadataState {
 
     fn encode(&self) -> Bytes {
         self.image.to_bytes()
+    }
+
+    fn freeze(&self) -> FrozenState {
+        let image = self.image.clone();
+        FrozenState::deferred(move || image.to_bytes())
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {

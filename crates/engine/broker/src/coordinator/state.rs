@@ -5,7 +5,7 @@ use highwater_groups::consumer::{GroupsImage, record};
 use highwater_storage::{Entry, EntryKind};
 
 use crate::decisions::SharedImage;
-use crate::raft::{ApplyError, GroupState, RestoreError};
+use crate::raft::{ApplyError, FrozenState, GroupState, RestoreError};
 
 #[derive(Debug)]
 pub(super) struct CoordinatorState(SharedImage<GroupsImage>);
@@ -31,6 +31,11 @@ impl GroupState for CoordinatorState {
         // The clone shares its data, so the lock is not held while the image is encoded.
         let image = self.0.lock().clone();
         image.to_bytes()
+    }
+
+    fn freeze(&self) -> FrozenState {
+        let image = self.0.lock().clone();
+        FrozenState::deferred(move || image.to_bytes())
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_groups::queue::{Change, QueuesImage, record};
 use highwater_groups::transaction::Transaction;
-use highwater_storage::{Entry, EntryKind};
+use highwater_storage::{Entry, EntryKind, file_buffer};
 use highwater_tier::Catalog;
 use highwater_types::OffsetRange;
 use highwater_types::batch::{BatchHeader, Marker, has_counted_holes};
@@ -44,7 +44,7 @@ use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
 use crate::planted::{self, Site};
 use crate::queues::SharedQueues;
-use crate::raft::{ApplyError, GroupState, RestoreError};
+use crate::raft::{ApplyError, FrozenState, GroupState, RestoreError};
 use crate::state_memory::{Account, Part};
 
 /// The producer table, shared by the state machine, which changes it, and the writer, which reads it.
@@ -80,6 +80,9 @@ const VERSION_WITH_TRANSACTIONS: u8 = 5;
 const VERSION_WITH_GAPS: u8 = 6;
 /// The version of a state that includes a catalog.
 const VERSION_WITH_CATALOG: u8 = 7;
+
+/// Up to this size, encoding costs less than the copy that the next entry would have to make of a frozen queue.
+const ENCODED_AT_ONCE_BYTES: usize = 64 << 10;
 
 /// A partition as a [`GroupState`].
 #[derive(Debug)]
@@ -195,19 +198,40 @@ impl PartitionState {
         }
     }
 
-    /// Encodes the producer table and the queues.
-    fn encode_rest(&self) -> Bytes {
+    /// Encodes everything that precedes the queues, and returns their image if there is one.
+    fn encode_head(&self) -> (BytesMut, Option<QueuesImage>) {
+        let mut out = BytesMut::new();
+        if let Some(catalog) = Some(self.catalog.lock()).filter(|catalog| catalog.revision > 0) {
+            put_counted(&mut out, VERSION_WITH_CATALOG, &wire::encode(highwater_tier::FORMAT, &*catalog));
+        }
+        if let Some(gaps) = Some(self.gaps.lock()).filter(|gaps| !gaps.all().is_empty()) {
+            out.put_u8(VERSION_WITH_GAPS);
+            gaps.encode(&mut out);
+        }
+        if let Some(table) = self.transactions.lock().to_bytes() {
+            put_counted(&mut out, VERSION_WITH_TRANSACTIONS, &table);
+        }
+        planted::pass(Site::SaveState, &self.name);
+        let keys = self.keys.lock();
+        if !keys.is_empty() {
+            out.put_u8(VERSION_WITH_KEYS);
+            keys.encode(&mut out);
+        }
+        drop(keys);
+        let deleted_below = self.deleted_below.get();
+        if deleted_below != Offset::ZERO {
+            out.put_u8(VERSION_WITH_DELETIONS);
+            out.put_u64_le(deleted_below.get());
+        }
         let producers = codec::encode(&self.producers.lock());
         // The clone shares its data, so the lock is not held while the queues are encoded.
         let queues = self.queues.lock().clone();
         if queues.revision().is_none() {
-            return producers;
+            out.put_slice(&producers);
+            return (out, None);
         }
-        let queues = queues.to_bytes();
-        let mut out = BytesMut::with_capacity(5 + producers.len() + queues.len());
         put_counted(&mut out, VERSION_WITH_QUEUES, &producers);
-        out.put_slice(&queues);
-        out.freeze()
+        (out, Some(queues))
     }
 }
 
@@ -289,32 +313,21 @@ impl GroupState for PartitionState {
     }
 
     fn encode(&self) -> Bytes {
-        let (deleted_below, rest) = (self.deleted_below.get(), self.encode_rest());
-        let (keys, mut out) = (self.keys.lock(), BytesMut::new());
-        if let Some(catalog) = Some(self.catalog.lock()).filter(|catalog| catalog.revision > 0) {
-            put_counted(&mut out, VERSION_WITH_CATALOG, &wire::encode(highwater_tier::FORMAT, &*catalog));
+        let (mut out, queues) = self.encode_head();
+        if let Some(queues) = queues {
+            out.put_slice(&queues.to_bytes());
         }
-        if let Some(gaps) = Some(self.gaps.lock()).filter(|gaps| !gaps.all().is_empty()) {
-            out.put_u8(VERSION_WITH_GAPS);
-            gaps.encode(&mut out);
-        }
-        if let Some(table) = self.transactions.lock().to_bytes() {
-            put_counted(&mut out, VERSION_WITH_TRANSACTIONS, &table);
-        }
-        planted::pass(Site::SaveState, &self.name);
-        if !keys.is_empty() {
-            out.put_u8(VERSION_WITH_KEYS);
-            keys.encode(&mut out);
-        }
-        if deleted_below != Offset::ZERO {
-            out.put_u8(VERSION_WITH_DELETIONS);
-            out.put_u64_le(deleted_below.get());
-        }
-        if out.is_empty() {
-            return rest;
-        }
-        out.put_slice(&rest);
         out.freeze()
+    }
+
+    fn freeze(&self) -> FrozenState {
+        let bytes = self.bytes();
+        if bytes <= ENCODED_AT_ONCE_BYTES {
+            return self.encode().into();
+        }
+        let (head, queues) = self.encode_head();
+        let encode = move || queues.as_ref().map_or_else(Bytes::new, |it| it.to_bytes_in(file_buffer(bytes)));
+        FrozenState::deferred(encode).with_prefix(head.freeze())
     }
 
     fn bytes(&self) -> usize {

@@ -13,6 +13,7 @@ use highwater_storage::{FileError, Flusher, Log, LogError, REPLACE_THE_NODE, Rea
 use highwater_types::EntryId;
 
 use super::codec::{self, Checkpoint, DecodeError};
+use super::frozen_state::FrozenState;
 use crate::runtime::blocking;
 use crate::sync::lock;
 
@@ -185,13 +186,13 @@ impl CheckpointWriter {
         is_flushed(&self.log, applied)
     }
 
-    /// Encodes a checkpoint, which is newer than all that were prepared before.
-    pub(crate) fn prepare(&mut self, checkpoint: &Checkpoint) -> Prepared {
+    /// Prepares a checkpoint, which is newer than all before. The state in `checkpoint` has to be empty.
+    pub(crate) fn prepare(&mut self, checkpoint: &Checkpoint, state: FrozenState) -> Prepared {
         self.next += 1;
         Prepared {
             log: self.log.clone(),
             number: self.next - 1,
-            bytes: codec::encode_checkpoint(checkpoint),
+            content: Some(state.with_prefix(codec::encode_checkpoint(checkpoint))),
             applied: checkpoint.applied,
             seen: checkpoint.seen,
             resets_log: checkpoint.reset_log,
@@ -206,7 +207,8 @@ impl CheckpointWriter {
 pub(crate) struct Prepared {
     log: Log,
     number: u64,
-    bytes: Bytes,
+    /// `None` once it is encoded.
+    content: Option<FrozenState>,
     pub(super) applied: Option<EntryId>,
     seen: Option<EntryId>,
     resets_log: bool,
@@ -217,13 +219,14 @@ pub(crate) struct Prepared {
 
 impl Prepared {
     /// Resolves when this checkpoint or a newer one is durable.
-    pub(crate) async fn write(self) -> Result<(), CheckpointError> {
+    pub(crate) async fn write(mut self) -> Result<(), CheckpointError> {
         if !self.resets_log {
             wait_until_flushed(&self.log, self.applied).await?;
         }
         let write = move || {
+            let bytes = self.encode().ok_or(CheckpointError::Interrupted)?;
             if let Some(written) = self.lock_if_newest() {
-                self.log.write_checkpoint(&self.bytes)?;
+                self.log.write_checkpoint(&bytes)?;
                 self.note_durable(written);
             }
             Ok(())
@@ -231,12 +234,20 @@ impl Prepared {
         blocking(write).await.map_err(|_| CheckpointError::Interrupted)?
     }
 
-    /// Writes the checkpoints of different logs with shared syncs. Blocks.
-    pub(super) fn write_together(all: &[Self], flusher: &Flusher) -> Result<(), FileError> {
-        let due: Vec<_> = all.iter().filter_map(|one| Some((one, one.lock_if_newest()?))).collect();
-        flusher.write_checkpoints(&due.iter().map(|(one, _)| (&one.log, &*one.bytes)).collect::<Vec<_>>())?;
-        due.into_iter().for_each(|(one, written)| one.note_durable(written));
+    /// Writes the checkpoints of different logs with shared syncs. Leaves out one whose encoding panics, which stops its
+    /// replica. Blocks.
+    pub(super) fn write_together(all: Vec<Self>, flusher: &Flusher) -> Result<(), FileError> {
+        let encoded: Vec<_> = all.into_iter().filter_map(|mut one| one.encode().map(|bytes| (one, bytes))).collect();
+        let due: Vec<_> =
+            encoded.iter().filter_map(|(one, bytes)| Some((one, &**bytes, one.lock_if_newest()?))).collect();
+        flusher.write_checkpoints(&due.iter().map(|(one, bytes, _)| (&one.log, *bytes)).collect::<Vec<_>>())?;
+        due.into_iter().for_each(|(one, _, written)| one.note_durable(written));
         Ok(())
+    }
+
+    /// Releases the frozen state before the disk is waited for, because entries have to copy what they change of it.
+    fn encode(&mut self) -> Option<Bytes> {
+        self.content.take()?.encode()
     }
 
     fn lock_if_newest(&self) -> Option<MutexGuard<'_, u64>> {

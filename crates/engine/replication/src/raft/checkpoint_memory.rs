@@ -33,6 +33,9 @@ impl CheckpointMemory {
     }
 
     pub(super) async fn take(&self, bytes: usize) -> Option<BytePermit> {
+        if bytes <= SMALL_BYTES {
+            return None;
+        }
         self.0.acquire(bytes.min(TOTAL_BYTES)).await.ok()
     }
 

@@ -1,4 +1,6 @@
 //! Puts a snapshot together from the parts that a leader sends.
+//!
+//! Its size has no limit, because a replica has to take whatever was committed. Only the parts that arrive take memory.
 
 use std::sync::Mutex;
 
@@ -7,9 +9,6 @@ use highwater_types::NodeId;
 
 use super::wire::SnapshotPart;
 use crate::sync::lock;
-
-/// The largest snapshot that is accepted: the state of a Raft group without its log.
-const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// The parts of a snapshot that have arrived, if one is being sent.
 #[derive(Default)]
@@ -26,9 +25,6 @@ impl IncomingSnapshot {
     pub(super) fn add(&self, from: NodeId, part: &SnapshotPart) -> Result<Option<Bytes>, String> {
         let mut parts = lock(&self.0);
         let SnapshotPart { position, total_bytes, .. } = *part;
-        if total_bytes > SNAPSHOT_BYTES_MAX {
-            return Err(format!("a snapshot of {total_bytes} bytes exceeds the limit of {SNAPSHOT_BYTES_MAX} bytes"));
-        }
         if position == 0 {
             *parts = Some(Parts { from, total_bytes, bytes: BytesMut::new() });
         }

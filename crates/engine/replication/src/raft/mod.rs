@@ -16,7 +16,7 @@
 //! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
 //! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
 //! | `core_handle`, `core_store`, `inherited` | what one core sees of the requests and the log |
-//! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
+//! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `frozen_state`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
@@ -41,6 +41,7 @@ mod election_timer;
 mod fields;
 mod flush_hold;
 mod follower_reads;
+mod frozen_state;
 mod full_disk;
 mod in_flight;
 mod inbox;
@@ -83,6 +84,7 @@ mod wire;
 
 pub use checkpoint::CheckpointError;
 pub use codec::{DecodeError, vote_in};
+pub use frozen_state::FrozenState;
 pub use in_flight::InFlightProposals;
 pub use leadership_transfer::TransferError;
 pub use membership::MembershipError;

@@ -213,7 +213,8 @@ impl RaftGroup {
         let Some(snapshot) = self.snapshot.add(from, &part)? else { return Ok(Reply::SnapshotPart) };
         self.check_history(from, part.meta.last_log_id.iter().map(entry_id)).await?;
         let core = self.inbox.core().await?;
-        let installed = core.install_full_snapshot(part.vote, Snapshot { meta: part.meta, snapshot }).await;
+        let installed =
+            core.install_full_snapshot(part.vote, Snapshot { meta: part.meta, snapshot: snapshot.into() }).await;
         installed.map(Reply::Snapshot)
     }
 

@@ -34,6 +34,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 pub(crate) use self::lent::LentMachine;
 use super::checkpoint::{self, CheckpointError, CheckpointWriter, Prepared, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
+use super::frozen_state::FrozenState;
 use super::full_disk::until_it_fits;
 use super::installed::Installed;
 use super::joined::EXPANDED_ENTRY_BYTES;
@@ -66,6 +67,11 @@ pub trait GroupState: Send + Sync + 'static {
 
     /// Encodes the state for a checkpoint or a snapshot. The bytes begin with a version of their own.
     fn encode(&self) -> Bytes;
+
+    /// Captures what [`GroupState::encode`] would return now. Entries wait meanwhile, so a large state defers the work.
+    fn freeze(&self) -> FrozenState {
+        self.encode().into()
+    }
 
     /// Returns roughly the size of the parts of the state that can be large. Large states take turns with their checkpoints.
     fn bytes(&self) -> usize {
@@ -128,8 +134,8 @@ impl StateMachine {
         installed: Installed,
         alive: TaskTrackerToken,
     ) -> Result<Self, CheckpointError> {
+        let bytes = std::mem::take(&mut at.state);
         if at.seen.is_some() {
-            let bytes = std::mem::take(&mut at.state);
             state
                 .restore(&bytes)
                 .map_err(|error| CheckpointError::BadState { file: log.checkpoint_path(), reason: error.reason })?;
@@ -155,10 +161,7 @@ impl StateMachine {
     /// Returns a checkpoint of the applied state. Until [`Self::note_checkpoint`], the machine still has news.
     pub(super) fn prepare_checkpoint(&mut self) -> Prepared {
         self.bytes_since = 0;
-        self.at.state = self.state.encode();
-        let prepared = self.writer.prepare(&self.at);
-        self.at.state = Bytes::new();
-        prepared
+        self.writer.prepare(&self.at, self.state.freeze())
     }
 
     pub(super) fn state_bytes(&self) -> usize {
@@ -314,8 +317,8 @@ impl StateMachine {
         let last_membership = stored_membership(boundary.and_then(|boundary| boundary.membership.as_ref()))?;
         let meta = SnapshotMeta { last_log_id: boundary.map(|boundary| log_id(boundary.id)), last_membership };
         let next_offset = boundary.map_or(Offset::ZERO, |boundary| boundary.next_offset);
-        let data = SnapshotData { next_offset, seen: self.at.seen, state: self.state.encode() };
-        Ok(Snapshot { meta, snapshot: codec::encode_snapshot(&data) })
+        let head = codec::encode_snapshot(&SnapshotData { next_offset, seen: self.at.seen, state: Bytes::new() });
+        Ok(Snapshot { meta, snapshot: self.state.freeze().with_prefix(head) })
     }
 }
 
@@ -326,7 +329,7 @@ fn stored_membership(membership: Option<&MembershipEntry>) -> io::Result<StoredM
 }
 
 impl RaftStateMachine<TypeConfig> for LentMachine {
-    type SnapshotData = Bytes;
+    type SnapshotData = FrozenState;
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -376,8 +379,9 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
         SnapshotBuilder { snapshot: Some(self.marked_snapshot()) }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: FrozenState) -> io::Result<()> {
         let Some(id) = meta.last_log_id.as_ref().map(entry_id) else { return Ok(()) };
+        let snapshot = snapshot.into_bytes().await.map_err(io::Error::other)?;
         let data = codec::decode_snapshot(snapshot).map_err(io::Error::other)?;
         self.adopt(data.seen.map_or(id, |seen| seen.max(id)), &data.state).map_err(io::Error::other)?;
         let stored = &meta.last_membership;
@@ -394,6 +398,8 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
             reset_log: !checkpoint::holds(&self.log, id).map_err(io::Error::other)?,
             state: Bytes::new(),
         };
+        // The checkpoint needs as much memory again.
+        drop(data);
         let stop = self.stop.clone();
         until_it_fits(&stop, CheckpointError::is_disk_full, || self.checkpoint()).await.map_err(io::Error::other)?;
         self.publish();
@@ -411,7 +417,7 @@ pub(crate) struct SnapshotBuilder {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = Bytes;
+    type SnapshotData = FrozenState;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         self.snapshot.take().unwrap_or_else(|| Err(io::Error::other("this snapshot was built already")))

@@ -24,7 +24,7 @@ pub(super) fn saved_state(log: &Log) -> Result<Snapshot, String> {
     let bytes = bytes.ok_or_else(|| format!("{} is missing", log.checkpoint_path().display()))?;
     let checkpoint = codec::decode_checkpoint(bytes).map_err(|error| error.to_string())?;
     let meta = SnapshotMeta { last_log_id: checkpoint.seen.map(log_id), last_membership: StoredMembership::default() };
-    Ok(Snapshot { meta, snapshot: checkpoint.state })
+    Ok(Snapshot { meta, snapshot: checkpoint.state.into() })
 }
 
 impl RaftGroup {

@@ -6,6 +6,7 @@ mod admission;
 mod cluster;
 mod damage;
 mod follower_reads;
+mod frozen;
 mod full_disk;
 mod joined;
 mod members;

@@ -12,6 +12,7 @@ use openraft::impls::{BoxedErrorSource, InlineBatch};
 use openraft::{OptionalSend, RaftTypeConfig};
 use tokio::sync::oneshot;
 
+use super::frozen_state::FrozenState;
 use super::leader_id::{EntryTerm, LeaderId};
 use super::proposal_guard::{GuardedResponder, ProposalGuard};
 use super::state_machine::LentMachine;
@@ -50,7 +51,7 @@ pub(crate) type RaftEntry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<u64, ()>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Bytes>;
+pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, FrozenState>;
 pub(crate) type ApplyResponder = openraft::storage::ApplyResponder<TypeConfig>;
 pub(crate) type Raft = openraft::Raft<TypeConfig, LentMachine>;
 

@@ -132,3 +132,14 @@ fn it_works_on_a_real_disk() {
         assert_eq!(read(&*disk, &path, FileKind::Identity).unwrap().unwrap().payload, contents.as_slice());
     }
 }
+
+#[test]
+fn a_checkpoint_may_be_larger_than_the_other_kinds() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = crate::disk::os::OsDisk::new();
+    let path = dir.path().join("checkpoint");
+    let state = vec![0; PAYLOAD_BYTES_MAX + 1];
+    write_unsynced(&disk, &path, FileKind::Checkpoint, 1, &state).unwrap();
+    assert_eq!(read(&disk, &path, FileKind::Checkpoint).unwrap().unwrap().payload.len(), state.len());
+    assert_eq!(length_field((4 << 30) + 7), 7);
+}

@@ -9,7 +9,6 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use highwater_storage::LogKey;
 use highwater_types::{EntryId, NodeId, Term};
@@ -29,6 +28,7 @@ use crate::peer::{Answer, Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::config::HEARTBEAT_MS;
 use crate::raft::damage::placeholder_in;
+use crate::raft::frozen_state::FrozenState;
 use crate::raft::inherited::Inherited;
 use crate::raft::power_loss::{LogEnd, VotersLoss};
 use crate::raft::raft_groups::{SharedGroup, WeakRaftGroups};
@@ -42,6 +42,8 @@ use crate::runtime::blocking;
 pub(super) const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a part of a snapshot, including the last one, which is answered only after the installation.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pace at which a slow replica restores and saves a snapshot, before it answers the last part.
+const INSTALLED_BYTES_PER_SECOND: u64 = 4 << 20;
 /// The size of the parts in which a snapshot is sent, so that appends of other Raft groups pass in between.
 const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
 /// The time that appends wait for a link to a node that is away, before openraft tries them again. A node has thousands
@@ -261,7 +263,7 @@ pub(super) fn reply(answer: Result<Frame, PeerError>) -> Result<Reply, Rpc> {
 }
 
 impl RaftNetworkV2<TypeConfig> for ReplicaClient {
-    type SnapshotData = Bytes;
+    type SnapshotData = FrozenState;
 
     async fn append_entries(&mut self, request: AppendEntriesRequest<TypeConfig>, option: RPCOption) -> Appended {
         let prev = request.prev_log_id;
@@ -389,13 +391,17 @@ impl ReplicaClient {
         snapshot: Snapshot,
         request: fn(SnapshotPart) -> Request,
     ) -> Result<SnapshotResponse<TypeConfig>, Rpc> {
-        let Snapshot { meta, snapshot: mut rest } = snapshot;
+        let Snapshot { meta, snapshot } = snapshot;
+        let failed = |reason: &str| RPCError::Unreachable(Unreachable::from_string(reason));
+        let mut rest = snapshot.into_bytes().await.map_err(failed)?;
         let total_bytes = rest.len() as u64;
         loop {
             let position = total_bytes - rest.len() as u64;
             let bytes = rest.split_to(rest.len().min(SNAPSHOT_PART_BYTES));
             let part = SnapshotPart { vote, meta: meta.clone(), position, total_bytes, bytes };
-            match self.call(Lane::Bulk, Timing::Now, &request(part), SNAPSHOT_TIMEOUT).await? {
+            let installing_s = if rest.is_empty() { total_bytes / INSTALLED_BYTES_PER_SECOND } else { 0 };
+            let limit = SNAPSHOT_TIMEOUT + Duration::from_secs(installing_s);
+            match self.call(Lane::Bulk, Timing::Now, &request(part), limit).await? {
                 Reply::Snapshot(response) => return Ok(response),
                 Reply::SnapshotPart if !rest.is_empty() => {}
                 _ => return Err(unexpected()),

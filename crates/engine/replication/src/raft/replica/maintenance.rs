@@ -29,9 +29,12 @@ impl Replica {
             let id = boundary.id;
             let _only_trim = self.0.trims.acquire().await;
             let inbox = &self.raft_group().inbox;
-            let set = inbox.with_machine(move |machine| machine.set_boundary(boundary)).await;
-            let Some(written) = set.map_err(|stopped| self.raft_error(&stopped))? else { return Ok(()) };
+            let set =
+                inbox.with_machine(move |machine| Some((machine.set_boundary(boundary)?, machine.state_bytes()))).await;
+            let Some((written, bytes)) = set.map_err(|stopped| self.raft_error(&stopped))? else { return Ok(()) };
+            let permit = self.0.network.checkpoint_memory.take(bytes).await;
             written.await.map_err(|reason| self.checkpoint_error(reason))?;
+            drop(permit);
             match inbox.ask(|reply| Input::Purge(id, reply)).await.map_err(|stopped| self.raft_error(&stopped))? {
                 Purged::Done(done) => done.map_err(|reason| ReplicaError::Log { group: self.0.group.clone(), reason }),
                 Purged::NeedsCore => self.purge_with_core(id).await,

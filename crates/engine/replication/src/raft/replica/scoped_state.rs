@@ -5,15 +5,38 @@
 
 use bytes::Bytes;
 use highwater_storage::Entry;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
+use crate::raft::frozen_state::FrozenState;
 use crate::raft::state_machine::{ApplyError, GroupState, RestoreError};
 use crate::runtime::PanicScope;
 
 const PANICKED: &str = "the code has panicked; this is a bug";
+/// Work on a larger state takes milliseconds.
+const LARGE_BYTES: usize = 1 << 20;
 
 pub(super) struct ScopedState {
     pub(super) state: Box<dyn GroupState>,
     pub(super) scope: PanicScope,
+}
+
+impl ScopedState {
+    fn while_sound<T>(&self, read: impl FnOnce() -> T) -> T {
+        match self.scope.call(read) {
+            Some(copy) if self.scope.failure().is_none() => copy,
+            // A state that may be half changed must reach neither the disk nor another replica.
+            _ => PanicScope::resume(),
+        }
+    }
+}
+
+/// Does work that has to happen between two entries. If the state is large, another thread first takes over the other tasks
+/// of this one. A simulation has only one thread.
+fn step_aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    if bytes > LARGE_BYTES && Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
+        return tokio::task::block_in_place(work);
+    }
+    work()
 }
 
 impl GroupState for ScopedState {
@@ -24,11 +47,12 @@ impl GroupState for ScopedState {
     }
 
     fn encode(&self) -> Bytes {
-        match self.scope.call(|| self.state.encode()) {
-            Some(bytes) if self.scope.failure().is_none() => bytes,
-            // A state that may be half changed must reach neither the disk nor another replica.
-            _ => PanicScope::resume(),
-        }
+        self.while_sound(|| self.state.encode())
+    }
+
+    fn freeze(&self) -> FrozenState {
+        let frozen = step_aside(self.bytes(), || self.while_sound(|| self.state.freeze()));
+        frozen.in_scope(self.scope.clone())
     }
 
     fn bytes(&self) -> usize {
@@ -36,7 +60,7 @@ impl GroupState for ScopedState {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
-        let restored = self.scope.call(|| self.state.restore(bytes));
+        let restored = step_aside(bytes.len(), || self.scope.call(|| self.state.restore(bytes)));
         let restored = restored.unwrap_or_else(|| Err(RestoreError { reason: PANICKED.to_owned() }));
         restored.inspect_err(|error| self.scope.fail(error))
     }

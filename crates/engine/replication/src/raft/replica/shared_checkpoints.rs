@@ -73,7 +73,7 @@ async fn write_together(replicas: &[Replica], flusher: Arc<Flusher>) -> Result<(
             Err(_stopped) => {}
         }
     }
-    blocking(move || Prepared::write_together(&prepared, &flusher))
+    blocking(move || Prepared::write_together(prepared, &flusher))
         .await
         .map_err(|_| CheckpointError::Interrupted)??;
     for (inbox, applied, _permit) in covered {

@@ -27,7 +27,14 @@ message! {
 impl QueuesImage {
     /// Encodes the image.
     pub fn to_bytes(&self) -> Bytes {
-        wire::encode(FORMAT, self)
+        self.to_bytes_in(Vec::new())
+    }
+
+    /// Encodes the image into an empty buffer.
+    pub fn to_bytes_in(&self, mut buffer: Vec<u8>) -> Bytes {
+        buffer.push(FORMAT);
+        wire::Value::encode(self, &mut buffer);
+        buffer.into()
     }
 
     /// Decodes an image that [`QueuesImage::to_bytes`] encoded.
