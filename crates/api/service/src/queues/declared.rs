@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use highwater_groups::queue::{Backoff, OnExpiry, Order, QueueConfig};
-use highwater_metadata::{MetadataImage, SQS_GROUP, SqsQueue};
+use highwater_metadata::{MetadataImage, SQS_GROUP, SqsQueue, Topic};
 use highwater_proto::v1;
 use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
 use highwater_types::queue::settings::ATTEMPTS_MAX;
@@ -138,28 +138,36 @@ impl Service {
 
     /// Deletes a queue as its own protocol does, with the same permission. Its group alone would be created again.
     pub(super) async fn delete_declared(&self, declared: &Declared, request: &v1::DeleteQueueRequest) -> Result<()> {
-        let v1::DeleteQueueRequest { topic, group, .. } = request;
-        let all =
-            self.as_node().list_queues(v1::ListQueuesRequest { topic: topic.clone(), ..Default::default() }).await?;
-        // Whoever names one group does not expect the others to go.
-        if !declared.is_adopted() && all.queues.iter().any(|other| other.group != *group) {
-            return Err(ApiError::invalid(format!(
-                "the topic of this queue has other queue groups; delete those first, or all with 'highwater topic delete {topic}'"
-            )));
-        }
         if !declared.is_adopted() {
-            let readers = self.other_readers(&*self.router.topic(&TopicName::new(topic)?)?).await?;
-            if readers.have_unread_records {
-                return Err(ApiError::invalid(format!(
-                    "a consumer group has not read all messages of this queue; let it finish, or delete them with \
-                     'highwater topic delete {topic}'"
-                )));
+            let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
+            let obstacle = match self.obstacle_to_deleting(&topic, &request.group).await {
+                Err(_) if self.cluster_description.has_stopped_readers(topic.id).await => Some(
+                    "the other readers of this queue are unknown, because its partition or a group coordinator has stopped \
+                     after a bug; see 'highwater cluster health', or delete the queue for all readers",
+                ),
+                obstacle => obstacle?,
+            };
+            if let Some(obstacle) = obstacle {
+                return Err(ApiError::invalid(format!("{obstacle} with 'highwater topic delete {}'", topic.name)));
             }
         }
         match declared {
             Declared::Amqp(queue) => Ok(VirtualHost::new(self.clone(), &queue.vhost).remove_queue(queue).await?),
             Declared::Sqs(queue) => SqsService(self.clone()).delete(queue.name.as_str()).await,
         }
+    }
+
+    /// Returns why a topic must not go with one of its queue groups. Whoever names one reader does not expect others to go.
+    async fn obstacle_to_deleting(&self, topic: &Topic, group: &str) -> Result<Option<&'static str>> {
+        let request = v1::ListQueuesRequest { topic: topic.name.to_string(), ..Default::default() };
+        let all = self.as_node().list_queues(request).await?;
+        if all.queues.iter().any(|other| other.group != group) {
+            return Ok(Some("the topic of this queue has other queue groups; delete those first, or all"));
+        }
+        if self.other_readers(topic).await?.have_unread_records {
+            return Ok(Some("a consumer group has not read all messages of this queue; let it finish, or delete them"));
+        }
+        Ok(None)
     }
 
     /// Changes those settings in the declaration that it determines, as far as it can express them.

@@ -3,17 +3,21 @@
 
 use std::sync::Arc;
 
+use highwater_amqp_wire::Method;
 use highwater_broker::planted::{Bug, Site, plant};
 use highwater_proto::v1;
 use highwater_routing::topology::DeclareQueue;
 use highwater_storage::disk::Disk;
+use highwater_tests::resp::told_by;
 use highwater_tests::wait::until;
 use serde_json::{Value, json};
 
 use super::FRONTS;
 use super::cluster::{Cluster, pass_seconds, simulate};
+use super::deletions::commit;
 use super::drivers::{Outcome, QUEUE, Scene, amqp, http, redis, sqs};
 use super::machine::Power;
+use crate::amqp::harness::encoded;
 
 fn plant_at(cluster: &Cluster, site: Site) {
     (0..cluster.size()).for_each(|node| cluster.machine(node).expects_panics = true);
@@ -180,20 +184,73 @@ fn the_topic_can_be_deleted_while_all_replicas_are_stopped() {
     }
 }
 
+/// Checks that `queue delete` does not guess that the queue has no other readers, and names the command that works.
+async fn check_queue_delete_is_refused(cluster: &Cluster, group: &str) {
+    let request = v1::DeleteQueueRequest { topic: QUEUE.into(), group: group.into(), partition: None };
+    let refusal = cluster.admin(0, async move |admin| admin.delete_queue(request).await).await.unwrap_err().message;
+    assert!(refusal.contains("has stopped") && refusal.contains("'highwater topic delete jobs'"), "{refusal}");
+}
+
 #[test]
-fn a_stopped_queue_is_deleted_by_its_own_protocol_unless_a_condition_needs_its_counts() {
+fn a_stopped_queue_is_deleted_through_amqp_unless_a_condition_needs_its_counts() {
     simulate(3, async |cluster| {
-        let delete = |if_empty| {
-            cluster.admin(2, async move |admin| {
-                admin.virtual_host("/").unwrap().delete_queue(QUEUE, false, if_empty).await
-            })
+        let delete = async |if_unused, if_empty| {
+            let method = Method::QueueDelete { queue: QUEUE.into(), if_unused, if_empty, no_wait: false };
+            amqp::connect(cluster, 2).await.unwrap().exchange(&encoded(2, &method)).await
         };
         delete_while_stopped(Scene::new(cluster, amqp::new).await, async || {
-            let refusal = delete(true).await.unwrap_err().text;
-            assert!(refusal.contains("has stopped because of a bug"), "{refusal}");
-            delete(false).await.unwrap();
+            check_queue_delete_is_refused(cluster, "amqp").await;
+            for refusal in [delete(true, false).await, delete(false, true).await] {
+                assert!(format!("{refusal:?}").contains("has stopped because of a bug"), "{refusal:?}");
+            }
+            assert_eq!(delete(false, false).await, Some(Method::QueueDeleteOk { messages: 0 }));
         })
         .await;
+    });
+}
+
+#[test]
+fn a_stopped_queue_is_deleted_through_sqs() {
+    simulate(3, async |cluster| {
+        delete_while_stopped(Scene::new(cluster, sqs::new).await, async || {
+            check_queue_delete_is_refused(cluster, "sqs").await;
+            let (outcome, answer) = sqs::Sqs(cluster.clone(), 2).call("DeleteQueue", json!({"QueueUrl": QUEUE})).await;
+            assert_eq!(outcome, Outcome::Done, "{answer}");
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_stopped_stream_is_deleted_through_redis() {
+    simulate(3, async |cluster| {
+        delete_while_stopped(Scene::new(cluster, redis::new).await, async || {
+            let answer = redis::connect(cluster, 2).await.unwrap().call(&["DEL", QUEUE]).await;
+            assert_eq!(told_by(answer.as_ref()), Outcome::Done, "{answer:?}");
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_stopped_coordinator_has_its_own_advice_and_returns_with_a_restart() {
+    simulate(1, async |cluster| {
+        Scene::new(cluster, amqp::new).await;
+        commit(cluster, 0).await;
+        cluster.machine(0).expects_panics = true;
+        let coordinators = cluster.machine(0).serving().unwrap().router.open_coordinators();
+        let count = coordinators.len();
+        coordinators.into_iter().for_each(|(_, handle)| handle.replica().scope().fail("as planned"));
+        until("they have stopped", async || stopped_count(cluster) == count).await;
+
+        let health = cluster.admin(0, async |admin| admin.cluster_health(v1::ClusterHealthRequest::default()).await);
+        let said = format!("{:?}", health.await.unwrap().problems);
+        assert!(said.contains("A group coordinator has stopped") && !said.contains("topic delete"), "{said}");
+        check_queue_delete_is_refused(cluster, "amqp").await;
+
+        restart_all(cluster).await;
+        until("they have leaders", async || !problems(cluster, None).await.contains("no leader")).await;
+        commit(cluster, 0).await;
     });
 }
 

@@ -9,6 +9,7 @@ use highwater_types::{TopicId, TopicPartition};
 
 use super::{ClusterDescription, wire};
 use crate::controller::health::{NodeProblem, has_stopped_for_good};
+use crate::coordinator;
 
 /// The most replicas in the report of a node, which bounds its size.
 const REPORTED_MAX: usize = 2_000;
@@ -25,6 +26,17 @@ impl ClusterDescription {
             })
         };
         self.router.stopped_partitions().into_iter().filter_map(report).take(REPORTED_MAX).collect()
+    }
+
+    /// Returns whether nobody can tell the readers of a topic, because one of its partitions or a coordinator has stopped.
+    pub async fn has_stopped_readers(&self, topic: TopicId) -> bool {
+        let groups = coordinator::topic(&self.router.image()).map(|groups| groups.id);
+        for id in [topic].into_iter().chain(groups) {
+            if !self.stopped_partitions(id).await.is_empty() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the partitions of a topic in which so many replicas have stopped that the others cannot elect a leader.

@@ -332,7 +332,10 @@ impl<'a> Checks<'a> {
         let rebuilt = self.replicas(key).iter().filter(|(_, replica)| replica.is_recovering).count();
         let stopped = self.stopped_on(key);
         let (cause, advice) = if has_stopped_for_good(assignment, stopped.len()) {
-            (format!(": it has stopped on its nodes [{}]", node_list(stopped)), reported::STOPPED_ADVICE)
+            (
+                format!(": it has stopped on its nodes [{}]", node_list(stopped)),
+                self.advice_for_stopped(&key.to_bytes()),
+            )
         } else if silent > replicas.len() / 2 {
             (
                 format!(": {silent} of its nodes [{assignment}] do not answer"),

@@ -2,12 +2,16 @@
 
 use highwater_metadata::Assignment;
 use highwater_storage::LogKey;
-use highwater_types::NodeId;
+use highwater_types::{NodeId, TopicPartition};
 
-use super::{Checks, Severity};
+use super::{Checks, Severity, log_key};
+use crate::coordinator;
 
-pub(super) const STOPPED_ADVICE: &str = "report the error in the node's log, and restart the node; if the partition stops \
+const STOPPED_ADVICE: &str = "report the error in the node's log, and restart the node; if the partition stops \
     again, upgrade, or give up its data with `highwater topic delete` (docs/operate/recovery.md, \"A partition has stopped\")";
+const STOPPED_COORDINATOR_ADVICE: &str = "report the error in the node's log, and restart the node; if the partition stops \
+    again, upgrade. It cannot be deleted, so until then give its groups and transactional ids other names, and watch the \
+    disks (docs/operate/recovery.md, \"A group coordinator has stopped\")";
 
 /// A kind of problem that a node reports about itself.
 #[derive(Debug)]
@@ -108,10 +112,22 @@ impl Checks<'_> {
         self.stopped.get(key.to_bytes().as_slice()).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns what to do about the stopped partition whose log has this key.
+    pub(super) fn advice_for_stopped(&self, key: &[u8]) -> &'static str {
+        let is_coordinator = coordinator::topic(self.image).is_some_and(|groups| {
+            let mut ids =
+                groups.numbered_partitions().map(|(partition, _)| TopicPartition { topic: groups.id, partition });
+            ids.any(|id| log_key(id).to_bytes() == key)
+        });
+        if is_coordinator { STOPPED_COORDINATOR_ADVICE } else { STOPPED_ADVICE }
+    }
+
     pub(super) fn reported(&mut self, node: NodeId) {
         for problem in self.reports.get(&node).into_iter().flat_map(|report| &report.problems) {
             let known = NodeProblem::ALL.iter().find(|known| known.kind == problem.kind).unwrap_or(&NodeProblem::OTHER);
-            self.note(known.severity, known.kind, format!("node {node}: {}", problem.text), known.advice);
+            let key = &problem.stopped_key;
+            let advice = if key.is_empty() { known.advice } else { self.advice_for_stopped(key) };
+            self.note(known.severity, known.kind, format!("node {node}: {}", problem.text), advice);
         }
     }
 }

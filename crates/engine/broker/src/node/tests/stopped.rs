@@ -2,17 +2,12 @@
 
 use highwater_storage::EntryKind;
 
+use super::restore::until;
 use super::*;
 
 async fn until_stopped(node: &Node) {
-    let is_stopped =
-        || matches!(node.router().partition(&name("broken"), PartitionId::new(0)), Err(RouteError::Stopped { .. }));
-    let stopped = async {
-        while !is_stopped() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), stopped).await.unwrap();
+    let partition = || node.router().partition(&name("broken"), PartitionId::new(0));
+    until(async || matches!(partition(), Err(RouteError::Stopped { .. }))).await;
 }
 
 #[test]
