@@ -68,6 +68,8 @@ pub(crate) struct Mover {
     routed: Arc<BTreeMap<Offset, Routed>>,
     discarded: Discarded,
     waiting: Waiting,
+    /// The last answer of [`Self::waits_for_route`], with the revision of the metadata for which it holds.
+    known_wait: Option<(Option<LogIndex>, bool)>,
     backlogs: BTreeMap<Address, Backlog>,
     /// Where the search for new dead messages goes on, if one runs.
     search_from: Option<Offset>,
@@ -95,6 +97,7 @@ impl Mover {
             routed,
             discarded: Discarded::default(),
             waiting: Waiting::default(),
+            known_wait: None,
             backlogs,
             search_from,
             download,
@@ -309,10 +312,22 @@ impl Mover {
         Ok(size)
     }
 
+    /// Returns whether letters without a route stay. That depends on the policies, which are too costly to match for each.
+    fn waits_for_route(&mut self) -> bool {
+        let image = self.service.router.image();
+        if let Some((revision, waits)) = self.known_wait
+            && revision == image.revision()
+        {
+            return waits;
+        }
+        let waits = waits_for(Cause::NoRoute, self.rule.reader(&image));
+        self.known_wait = Some((image.revision(), waits));
+        waits
+    }
+
     /// Decides about a dead message that no target has taken, and for which none is left.
     fn note_unrouted(&mut self, offset: Offset, Routed { at, size, .. }: Routed, routed_at: Option<LogIndex>) {
-        let reader = self.rule.reader(&self.service.router.image());
-        if waits_for(Cause::NoRoute, reader) && !is_planted(Bug::UnroutedLetterDiscarded) {
+        if self.waits_for_route() && !is_planted(Bug::UnroutedLetterDiscarded) {
             if !std::mem::replace(&mut self.has_warned, true) {
                 tracing::warn!(
                     queue = self.rule.source_name(),

@@ -265,3 +265,22 @@ fn a_full_disk_takes_a_history_that_is_smaller_than_a_segment() {
         until("the space returns", async || sizes(cluster).iter().all(|size| *size < 8_000)).await;
     });
 }
+
+#[test]
+fn a_new_policy_decides_about_the_next_letter_without_a_route() {
+    simulate(3, async |cluster| {
+        let arguments =
+            Table::from([("x-queue-type", Argument::from("quorum")), ("x-dead-letter-exchange", "amq.fanout".into())]);
+        let mut client = declare_with(cluster, QUEUE, arguments.clone()).await;
+        amqp::new(cluster.clone(), 2, "one").publish_all(&["discarded", "kept"]).await;
+        reject_next(cluster).await.unwrap();
+        pass_seconds(2).await;
+        set_policy(cluster, QUEUE, json!({"dead-letter-strategy": "at-least-once", "overflow": "reject-publish"}))
+            .await;
+        pass_seconds(2).await;
+        reject_next(cluster).await.unwrap();
+        pass_seconds(2).await;
+        let answer = client.call(declare(QUEUE, arguments)).await;
+        assert!(matches!(answer, Method::QueueDeclareOk { messages: 1, .. }), "{answer:?}");
+    });
+}
