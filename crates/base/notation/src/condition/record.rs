@@ -145,30 +145,43 @@ impl RecordTest {
             Part::Key => matches(record.key),
             Part::Value => matches(record.value),
             Part::Header(wanted) => record.headers.iter().any(|(name, value)| name == wanted && matches(*value)),
-            Part::Field(path) => self.holds_at(record.json()?, path),
+            Part::Field(path) => self.holds_at(record.json()?, path)?,
         })
     }
 
-    fn holds_at(&self, json: View<'_>, path: &[String]) -> bool {
+    fn holds_at(&self, json: View<'_>, path: &[String]) -> Option<bool> {
         match path.split_first() {
-            Some((name, rest)) if !json.is_list() => json.field(name).is_some_and(|field| self.holds_at(field, rest)),
-            None if !json.is_list() => self.holds_for(json.text()),
-            Some((name, rest)) if let Ok(wanted) = name.parse::<usize>() => {
-                json.has_item(&mut |index, item| index == wanted && self.holds_at(item, rest))
+            Some((name, rest)) if !json.is_list() => {
+                json.field(name).map_or(Some(false), |field| self.holds_at(field, rest))
             }
-            _ => json.has_item(&mut |_, item| self.holds_at(item, path)),
+            None if !json.is_list() => self.holds_for(json.text()),
+            Some((name, rest)) if let Ok(wanted) = name.parse::<usize>() => self.holds_in(json, Some(wanted), rest),
+            _ => self.holds_in(json, None, path),
         }
     }
 
-    /// Compares a value that is no list. One that cannot be read, such as a huge object, is compared as it is written.
-    fn holds_for(&self, json: &str) -> bool {
-        match highwater_json::read(json) {
-            Ok(Value::String(text)) => self.operand.matches(&text, Kind::Text),
-            Ok(Value::Number(number)) => self.operand.matches(&number.to_string(), Kind::Number),
-            Ok(Value::Bool(_) | Value::Null) => self.operand.matches(json, Kind::Constant),
-            Ok(object) => self.operand.matches(&object.to_string(), Kind::Object),
-            Err(_) => self.operand.matches(json, Kind::Object),
-        }
+    /// Tests one item of a list, or all. As with `or`, an item that passes counts more than an unknown one.
+    fn holds_in(&self, list: View<'_>, wanted: Option<usize>, path: &[String]) -> Option<bool> {
+        let mut is_known = true;
+        let is_found = list.has_item(&mut |index, item| {
+            if wanted.is_some_and(|wanted| wanted != index) {
+                return false;
+            }
+            let result = self.holds_at(item, path);
+            is_known &= result.is_some();
+            result == Some(true)
+        });
+        (is_found || is_known).then_some(is_found)
+    }
+
+    /// Compares a value that is no list. The result is unknown for one that cannot be read, such as `1e999`.
+    fn holds_for(&self, json: &str) -> Option<bool> {
+        Some(match highwater_json::read(json).ok()? {
+            Value::String(text) => self.operand.matches(&text, Kind::Text),
+            Value::Number(number) => self.operand.matches(&number.to_string(), Kind::Number),
+            Value::Bool(_) | Value::Null => self.operand.matches(json, Kind::Constant),
+            object => self.operand.matches(&object.to_string(), Kind::Object),
+        })
     }
 }
 

@@ -58,6 +58,17 @@ fn each_part_and_each_comparison_selects() {
 }
 
 #[test]
+fn a_field_that_cannot_be_read_meets_neither_a_comparison_nor_its_negation() {
+    let huge = format!(r#"{{"a":[{}0]}}"#, r#"{"a":0},"#.repeat(50_000));
+    for odd in [r#""\ud800""#, "1e999", &huge] {
+        let met = ".list=1\nnot .list.1=2";
+        let unmet = ".list.0!=1\nnot .list.0>1\nnot .list=2";
+        check(&format!(r#"{{"list":[{odd},1]}}"#), met, unmet);
+        check(&format!(r#"{{"odd":{odd},"id":1}}"#), ".odd=1 or .id=1", ".odd!=1\nnot .odd=1");
+    }
+}
+
+#[test]
 fn quotes_enclose_a_text_or_a_name() {
     let met = r#".status="paid"
         .status = 'paid'
