@@ -31,6 +31,9 @@ pub fn serialize_headers<'a, S: Serializer>(
     headers: impl Iterator<Item = (&'a str, Option<&'a [u8]>)> + Clone,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
+    if are_few_and_distinct(headers.clone().map(|(name, _)| name)) {
+        return serializer.collect_map(headers.map(|(name, value)| (name, value.map(TextOrBase64))));
+    }
     let mut by_name = BTreeMap::<&str, Vec<_>>::new();
     for (name, value) in headers.clone() {
         by_name.entry(name).or_default().push(value.map(TextOrBase64));
@@ -44,6 +47,13 @@ pub fn serialize_headers<'a, S: Serializer>(
         }
     }
     map.end()
+}
+
+/// Recognizes the usual headers without allocating. To compare each pair of many names would take too long.
+fn are_few_and_distinct<'a>(names: impl Iterator<Item = &'a str> + Clone) -> bool {
+    const FEW: usize = 32;
+    let is_new = |index, name| names.clone().take(index).all(|earlier| earlier != name);
+    names.clone().enumerate().all(|(index, name)| index < FEW && is_new(index, name))
 }
 
 /// Returns a media type in lower case, without its parameters.
@@ -74,6 +84,22 @@ pub fn check_depth(json: &[u8]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headers_keep_their_order_and_a_repeated_name_has_a_list() {
+        let written = |names: &[&str]| {
+            let mut json = Vec::new();
+            let headers = names.iter().map(|name| (*name, None));
+            serialize_headers(headers, &mut serde_json::Serializer::new(&mut json)).unwrap();
+            String::from_utf8(json).unwrap()
+        };
+        assert_eq!(written(&[]), "{}");
+        assert_eq!(written(&["b", "a"]), r#"{"b":null,"a":null}"#);
+        assert_eq!(written(&["b", "a", "b"]), r#"{"b":[null,null],"a":null}"#);
+        let many: Vec<_> = (0..=40).map(|number| (number % 40).to_string()).collect();
+        let many: Vec<_> = many.iter().map(String::as_str).collect();
+        assert!(written(&many).starts_with(r#"{"0":[null,null],"1":null,"2":null,"#));
+    }
 
     #[test]
     fn only_brackets_outside_of_strings_are_levels() {
