@@ -5,6 +5,7 @@
 //! Invariants:
 //! - A subscriber gets the messages of one publisher in order, and each at most once.
 //! - No publisher waits for a subscriber. One that is too far behind loses its subscriptions, and is told so.
+//! - A message that has reached this node is missed by no subscriber that stays connected.
 
 mod patterns;
 mod subscriptions;
@@ -17,17 +18,20 @@ use futures_util::future::{BoxFuture, join_all};
 use highwater_metadata::Access;
 use highwater_runtime::admission::Holder;
 use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, codes, message, oneof, wire};
+use tokio::time::{Instant, timeout};
 
 pub(crate) use self::subscriptions::Subscriptions;
 pub use self::subscriptions::{BACKLOG_BYTES_MAX, Matcher, Notice, Subscriber};
 use crate::forward::Effect;
-use crate::matching::{CHECK_STEPS, Matching};
+use crate::matching::{CHECK_STEPS, Matching, SLICE_STEPS};
 use crate::{ApiError, Budget, Result, Service};
 
 /// The first byte of the calls between nodes. Those to queues have a lower one. Needs feature level 18.
 const FORMAT: u8 = 0x40;
 /// The longest wait for another node, whose subscribers then may not get a message.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest wait of another node's messages for earlier ones.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest name of a channel, in bytes.
 pub const NAME_BYTES_MAX: usize = 1_024;
 
@@ -157,7 +161,7 @@ impl Service {
             .into_iter()
             .map(|node| self.ask_at(node, encoded.clone(), Effect::Change, Some(CALL_TIMEOUT)))
             .collect();
-        let mut replies = vec![self.answer_here(call, self.matching()).await];
+        let mut replies = vec![self.answer_here(call, self.matching(), None).await];
         replies.extend(join_all(calls).await.into_iter().filter_map(|reply| wire::decode(FORMAT, &reply.ok()?).ok()));
         replies
     }
@@ -166,24 +170,35 @@ impl Service {
         let call = wire::decode(FORMAT, call).map_err(|error| {
             ApiError::invalid(format!("cannot decode another node's message about a channel: {error}"))
         })?;
-        let Call::Publish { user, .. } = &call else {
-            return Ok(wire::encode(FORMAT, &self.answer_here(&call, self.matching()).await));
+        let Call::Publish { user, publications } = &call else {
+            return Ok(wire::encode(FORMAT, &self.answer_here(&call, self.matching(), None).await));
         };
         let holder = Holder::User(user.as_str().into()).part("forwarded");
         let mut matching = Matching::new(&self.budgets, Some(&holder));
         // A caller that gives up waiting sends the next messages, which must neither overtake these nor pile up.
-        let late =
-            |_| ApiError::new(ErrorCode::Overloaded, "the earlier messages of this user are still being delivered");
-        tokio::time::timeout(CALL_TIMEOUT, matching.wait_for_earlier()).await.map_err(late)?;
-        Ok(wire::encode(FORMAT, &self.answer_here(&call, matching).await))
+        let late_at = self.clock.instant() + CALL_TIMEOUT;
+        if timeout(TURN_TIMEOUT, matching.wait_for_earlier()).await.is_err() {
+            tracing::warn!(%user, "dropped messages from another node that waited too long, and disconnected their subscribers");
+            // Without a pause, so that no later message reaches these subscribers first.
+            publications.iter().for_each(|publication| self.subscriptions.give_up(publication));
+            return Err(ApiError::new(
+                ErrorCode::Overloaded,
+                "the earlier messages of this user are still being delivered",
+            ));
+        }
+        Ok(wire::encode(FORMAT, &self.answer_here(&call, matching, Some(late_at)).await))
     }
 
-    async fn answer_here(&self, call: &Call, mut matching: Matching<'_>) -> Reply {
+    /// From `late_at` on, the publisher no longer waits, so costly patterns have to give way.
+    async fn answer_here(&self, call: &Call, mut matching: Matching<'_>, late_at: Option<Instant>) -> Reply {
         match call {
             Call::Publish { publications, .. } => {
                 let memory = self.budgets.whole(Budget::BroadcastMessages);
                 let mut receivers = Vec::with_capacity(publications.len());
                 for publication in publications {
+                    if late_at.is_some_and(|late_at| self.clock.instant() >= late_at) {
+                        matching.spend(self.subscriptions.shed(publication, SLICE_STEPS)).await;
+                    }
                     receivers.push(self.subscriptions.deliver(publication, memory, &mut matching).await);
                 }
                 Reply { receivers, ..Reply::default() }

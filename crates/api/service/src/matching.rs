@@ -9,7 +9,7 @@ use highwater_types::ErrorCode;
 
 use crate::{ApiError, Budget, Budgets, Result, Service};
 
-const SLICE_STEPS: usize = 100_000;
+pub(crate) const SLICE_STEPS: usize = 100_000;
 /// The steps of checking the permission for a name.
 pub(crate) const CHECK_STEPS: usize = 1_000;
 

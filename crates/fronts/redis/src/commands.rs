@@ -122,8 +122,8 @@ commands! {
     "xautoclaim", -6, Plain claims::claim_idle;
     "xnack", -7, Plain claims::release;
     "xinfo", -2, Plain info::describe;
-    "subscribe" | "psubscribe" | "ssubscribe", -2, Ready channels::subscribe;
-    "unsubscribe" | "punsubscribe" | "sunsubscribe", -1, Ready channels::unsubscribe;
+    "subscribe" | "psubscribe" | "ssubscribe", -2, Plain channels::subscribe;
+    "unsubscribe" | "punsubscribe" | "sunsubscribe", -1, Plain channels::unsubscribe;
     "pubsub", -2, Plain channels::count;
     "del" | "unlink", -2, Plain keys::delete;
     "exists", -2, Plain keys::exists;

@@ -13,6 +13,27 @@ use crate::matching::{Matching, steps_of};
 pub(super) type Key = (Bytes, Bytes);
 pub(super) type Patterns = BTreeMap<Key, Matcher>;
 
+/// Returns the patterns that begin like a channel, and the first of each run of others between them.
+pub(super) fn near<'a>(
+    patterns: &'a Patterns,
+    channel: &'a Bytes,
+    from: Bound<Key>,
+) -> impl Iterator<Item = (&'a Key, &'a Matcher)> {
+    let mut rest = patterns.range((from, Bound::Unbounded));
+    std::iter::from_fn(move || {
+        let (key @ (fixed, _), matches) = rest.next()?;
+        if fixed > channel {
+            return None;
+        }
+        if !channel.starts_with(fixed) {
+            // The start is lower in a byte that both have, so the next possible one includes that byte of the channel.
+            let common = fixed.iter().zip(channel).take_while(|(one, other)| one == other).count();
+            rest = patterns.range((channel.slice(..=common), Bytes::new())..);
+        }
+        Some((key, matches))
+    })
+}
+
 /// Calls `found` with the patterns that match a channel; it returns the steps that it has taken. If a pause is due, returns
 /// where to go on after it.
 pub(super) fn search(
@@ -22,24 +43,16 @@ pub(super) fn search(
     matching: &mut Matching<'_>,
     mut found: impl FnMut(&Bytes) -> usize,
 ) -> Option<Bound<Key>> {
-    let mut rest = patterns.range((from, Bound::Unbounded));
-    loop {
-        let (key @ (fixed, pattern), matches) = rest.next()?;
-        if fixed > channel {
-            return None;
-        }
+    for (key @ (fixed, pattern), matches) in near(patterns, channel, from) {
         let mut steps = steps_of(pattern, channel);
-        if !channel.starts_with(fixed) {
-            // The start is lower in a byte that both have, so the next possible one includes that byte of the channel.
-            let common = fixed.iter().zip(channel).take_while(|(one, other)| one == other).count();
-            rest = patterns.range((channel.slice(..=common), Bytes::new())..);
-        } else if matches(pattern, channel) {
+        if channel.starts_with(fixed) && matches(pattern, channel) {
             steps += found(pattern);
         }
         if matching.count(steps) {
             return Some(Bound::Excluded(key.clone()));
         }
     }
+    None
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::patterns::{self, Patterns};
 use super::{Kind, Publication, check_name};
-use crate::matching::Matching;
+use crate::matching::{CHECK_STEPS, Matching, steps_of};
 use crate::{ApiError, Budget, Result, Service, locked};
 
 /// The most bytes that wait for one subscriber.
@@ -24,6 +24,8 @@ const NOTICE_BYTES: usize = 96;
 const FREE_PLACES: usize = 256;
 /// The steps that a message for one subscriber counts as. It takes more, but a pause makes each subscriber write to its socket.
 const PUSH_STEPS: usize = 2;
+/// The steps of finding what one subscription costs.
+const WEIGH_STEPS: usize = 100;
 /// A publication is compared with every pattern that begins like its channel, so these are short and few.
 const PATTERN_BYTES_MAX: usize = 256;
 const PATTERNS_MAX: usize = 1_000;
@@ -110,6 +112,17 @@ impl Inbox {
 }
 
 impl Tables {
+    fn remove(&mut self, id: u64, subject: &Subject, fixed: &Bytes) {
+        let Some(inboxes) = self.by_subject.get_mut(subject) else { return };
+        inboxes.remove(&id);
+        if inboxes.is_empty() {
+            self.by_subject.remove(subject);
+            if subject.0 == Kind::Pattern {
+                self.patterns.remove(&(fixed.clone(), subject.1.clone()));
+            }
+        }
+    }
+
     /// Takes memory, for which the slowest subscribers give way.
     fn take(&self, memory: &ByteBudget, bytes: usize) -> Option<BytePermit> {
         loop {
@@ -148,7 +161,10 @@ impl Delivery<'_> {
             };
             self.message = take(size_of(self.publication)).map(|permit| Arc::new((copy(), permit)));
         }
-        let Some(message) = &self.message else { return 0 };
+        let Some(message) = &self.message else {
+            inboxes.values().for_each(|inbox| inbox.abandon());
+            return inboxes.len() * PUSH_STEPS;
+        };
         for inbox in inboxes.values() {
             let pattern = (subject.0 == Kind::Pattern).then(|| subject.1.clone());
             self.receivers += u64::from(inbox.push(Notice { pattern, message: Arc::clone(message) }, take));
@@ -183,6 +199,54 @@ impl Subscriptions {
         delivery.receivers
     }
 
+    /// Disconnects the subscribers whose patterns cost a message the most, until the rest take at most `steps_max`. Returns the
+    /// steps that this has taken.
+    pub(super) fn shed(&self, Publication { kind, channel, .. }: &Publication, steps_max: usize) -> usize {
+        if *kind != Kind::Channel {
+            return 0;
+        }
+        let mut tables = locked(&self.tables);
+        let mut costs = BTreeMap::new();
+        let mut spent = 0;
+        for (key @ (fixed, pattern), _) in patterns::near(&tables.patterns, channel, Bound::Unbounded) {
+            spent += WEIGH_STEPS;
+            if channel.starts_with(fixed)
+                && let Some(inboxes) = tables.by_subject.get(&(Kind::Pattern, pattern.clone()))
+            {
+                for (id, inbox) in inboxes {
+                    let (steps, _, keys) = costs.entry(*id).or_insert_with(|| (0, Arc::clone(inbox), Vec::new()));
+                    *steps += steps_of(pattern, channel).div_ceil(inboxes.len());
+                    keys.push(key.clone());
+                }
+                spent += inboxes.len() * WEIGH_STEPS;
+            }
+        }
+        let mut costs = Vec::from_iter(costs);
+        costs.sort_by_key(|(_, (steps, ..))| *steps);
+        let mut sum = 0;
+        for (id, (steps, inbox, keys)) in costs {
+            sum += steps;
+            if sum > steps_max {
+                tracing::warn!(
+                    patterns = keys.len(),
+                    "disconnected a subscriber with patterns, because messages from another node are late"
+                );
+                inbox.abandon();
+                // Its connection may be busy, and end much later.
+                keys.into_iter().for_each(|(fixed, pattern)| tables.remove(id, &(Kind::Pattern, pattern), &fixed));
+            }
+        }
+        spent
+    }
+
+    /// Disconnects all subscribers that a message might have been for.
+    pub(super) fn give_up(&self, publication: &Publication) {
+        let subject = (publication.kind, publication.channel.clone());
+        let inboxes = locked(&self.tables).by_subject.remove(&subject).unwrap_or_default();
+        inboxes.values().for_each(|inbox| inbox.abandon());
+        self.shed(publication, 0);
+    }
+
     pub(super) fn count(&self, kind: Kind, names: Option<&[Bytes]>) -> Vec<(Bytes, u64)> {
         let by_subject = &locked(&self.tables).by_subject;
         let subjects: Vec<_> = match names {
@@ -214,11 +278,39 @@ impl Subscriber {
         Self { service, id, matcher, inbox, subjects: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
-    /// Subscribes, unless it has already. `fixed` is the part of a pattern with which every matching name begins.
+    /// Subscribes to all names or to none, and returns the number of subscriptions of this kind after each. `fixed_start` returns
+    /// the part of a pattern with which every matching name begins.
     ///
     /// # Errors
     /// When the client may not read all these channels, or has too many subscriptions.
-    pub fn subscribe(&mut self, kind: Kind, name: &[u8], fixed: &[u8]) -> Result<()> {
+    pub async fn subscribe(
+        &mut self,
+        kind: Kind,
+        names: &[Bytes],
+        fixed_start: fn(&[u8]) -> &[u8],
+    ) -> Result<Vec<usize>> {
+        let service = self.service.clone();
+        let mut matching = service.matching();
+        let mut counts = Vec::new();
+        let mut added = Vec::new();
+        for name in names {
+            let before = self.count(kind);
+            if let Err(error) = self.add(kind, name, fixed_start(name)) {
+                // The user may have only this one place.
+                drop(matching);
+                self.unsubscribe(kind, &added).await;
+                return Err(error);
+            }
+            if self.count(kind) > before {
+                added.push(name.clone());
+            }
+            counts.push(self.count(kind));
+            matching.spend(CHECK_STEPS).await;
+        }
+        Ok(counts)
+    }
+
+    fn add(&mut self, kind: Kind, name: &[u8], fixed: &[u8]) -> Result<()> {
         let needed = match kind {
             Kind::Pattern => Access::channels(Operation::Read, fixed),
             Kind::Channel | Kind::Separate => Access::channel(Operation::Read, name),
@@ -246,22 +338,24 @@ impl Subscriber {
         Ok(())
     }
 
-    pub fn unsubscribe(&mut self, kind: Kind, name: &[u8]) {
-        let subject = (kind, Bytes::copy_from_slice(name));
-        if let Some((.., fixed)) = self.subjects.remove(&subject) {
-            self.counts.entry(kind).and_modify(|count| *count -= 1);
-            self.leave(&subject, &fixed);
+    /// Returns the number of subscriptions of this kind after each name.
+    pub async fn unsubscribe(&mut self, kind: Kind, names: &[Bytes]) -> Vec<usize> {
+        let mut matching = self.service.matching();
+        let mut counts = Vec::new();
+        for name in names {
+            let subject = (kind, name.clone());
+            if let Some((.., fixed)) = self.subjects.remove(&subject) {
+                self.counts.entry(kind).and_modify(|count| *count -= 1);
+                self.leave(&subject, &fixed);
+            }
+            counts.push(self.count(kind));
+            matching.spend(CHECK_STEPS).await;
         }
+        counts
     }
 
     fn leave(&self, subject: &Subject, fixed: &Bytes) {
-        let Tables { by_subject, patterns } = &mut *locked(&self.service.subscriptions.tables);
-        if by_subject.get_mut(subject).is_some_and(|inboxes| inboxes.remove(&self.id).is_some() && inboxes.is_empty()) {
-            by_subject.remove(subject);
-            if subject.0 == Kind::Pattern {
-                patterns.remove(&(fixed.clone(), subject.1.clone()));
-            }
-        }
+        locked(&self.service.subscriptions.tables).remove(self.id, subject, fixed);
     }
 
     pub fn count(&self, kind: Kind) -> usize {
@@ -315,7 +409,8 @@ impl Subscriber {
     fn pop(&self) -> Result<Option<Notice>> {
         let mut backlog = locked(&self.inbox.backlog);
         if backlog.is_broken {
-            let text = "this subscriber was too far behind and has lost messages; read faster, or use a stream";
+            let text = "this subscriber was too far behind and has lost messages; read faster, or use fewer \
+                patterns or a stream";
             return Err(ApiError::new(ErrorCode::Overloaded, text));
         }
         let notice = backlog.notices.pop_front();

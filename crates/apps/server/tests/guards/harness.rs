@@ -39,7 +39,7 @@ pub(super) struct Node {
     pub(super) fixture: Fixture,
     pub(super) admin: Admin,
     pub(super) topic_id: Uuid,
-    others: Vec<Fixture>,
+    pub(super) others: Vec<Fixture>,
 }
 
 impl Node {
@@ -110,7 +110,11 @@ impl Node {
     }
 
     pub(super) async fn redis(&self, user: &str) -> resp::Client {
-        let socket = TcpStream::connect(self.fixture.server.address_of("redis").unwrap()).await.unwrap();
+        Self::redis_at(&self.fixture, user).await
+    }
+
+    pub(super) async fn redis_at(fixture: &Fixture, user: &str) -> resp::Client {
+        let socket = TcpStream::connect(fixture.server.address_of("redis").unwrap()).await.unwrap();
         let mut client = resp::Client::over(socket, crate::amqp::harness::TIMEOUT);
         assert_eq!(client.call(&["AUTH", user, user]).await.unwrap().text(), "OK");
         client

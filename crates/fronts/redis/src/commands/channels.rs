@@ -24,41 +24,42 @@ fn kind_of(command: &str) -> Kind {
     }
 }
 
-/// Returns the number of subscriptions that the answers for a kind report.
-fn reported(subscriber: Option<&Subscriber>, kind: Kind) -> usize {
-    let kinds: &[Kind] = if kind == Kind::Separate { &[Kind::Separate] } else { &[Kind::Channel, Kind::Pattern] };
-    subscriber.map_or(0, |subscriber| kinds.iter().map(|kind| subscriber.count(*kind)).sum())
+/// Returns the number of subscriptions of another kind that the answers for a kind include.
+fn others(subscriber: &Subscriber, kind: Kind) -> usize {
+    match kind {
+        Kind::Channel => subscriber.count(Kind::Pattern),
+        Kind::Pattern => subscriber.count(Kind::Channel),
+        Kind::Separate => 0,
+    }
 }
 
 /// One refusal is the only answer, so the command then subscribes to nothing.
-pub(super) fn subscribe(Call { name: command, args, client, peer }: Call<'_>) -> Result<()> {
-    let (kind, mut added) = (kind_of(command), Vec::new());
+pub(super) async fn subscribe(Call { name: command, args, client, peer }: Call<'_>) -> Result<()> {
+    let kind = kind_of(command);
+    let names: Vec<Bytes> = args.clone().map(|name| args.shared(name)).collect();
     let subscriber = peer.subscriber.get_or_insert_with(|| client.broadcast().subscriber(glob::matches));
-    for name in args {
-        let before = subscriber.count(kind);
-        if let Err(error) = subscriber.subscribe(kind, name, glob::fixed_start(name)) {
-            added.into_iter().for_each(|name| subscriber.unsubscribe(kind, name));
-            return Err(error.into());
-        }
-        added.extend((subscriber.count(kind) > before).then_some(name));
-        peer.reply.push(3).bulk(command).bulk(name).integer(reported(Some(subscriber), kind));
+    let counts = subscriber.subscribe(kind, &names, glob::fixed_start).await?;
+    for (name, count) in names.iter().zip(counts) {
+        peer.reply.push(3).bulk(command).bulk(name).integer(count + others(subscriber, kind));
     }
     Ok(())
 }
 
-pub(super) fn unsubscribe(Call { name: command, args, peer, .. }: Call<'_>) -> Result<()> {
+pub(super) async fn unsubscribe(Call { name: command, args, client, peer }: Call<'_>) -> Result<()> {
     // Their publishers were told that this connection has got them.
     peer.write_notices(usize::MAX)?;
-    let (kind, mut names): (_, Vec<Bytes>) = (kind_of(command), args.clone().map(|name| args.shared(name)).collect());
+    let kind = kind_of(command);
+    let subscriber = peer.subscriber.get_or_insert_with(|| client.broadcast().subscriber(glob::matches));
+    let mut names: Vec<Bytes> = args.clone().map(|name| args.shared(name)).collect();
     if names.is_empty() {
-        names = peer.subscriber.as_ref().map(|subscriber| subscriber.names(kind)).unwrap_or_default();
+        names = subscriber.names(kind);
     }
     if names.is_empty() {
-        peer.reply.push(3).bulk(command).null().integer(reported(peer.subscriber.as_ref(), kind));
+        peer.reply.push(3).bulk(command).null().integer(others(subscriber, kind));
     }
-    for name in names {
-        peer.subscriber.iter_mut().for_each(|subscriber| subscriber.unsubscribe(kind, &name));
-        peer.reply.push(3).bulk(command).bulk(&name).integer(reported(peer.subscriber.as_ref(), kind));
+    let counts = subscriber.unsubscribe(kind, &names).await;
+    for (name, count) in names.iter().zip(counts) {
+        peer.reply.push(3).bulk(command).bulk(name).integer(count + others(subscriber, kind));
     }
     Ok(())
 }
