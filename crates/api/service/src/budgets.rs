@@ -104,6 +104,8 @@ budgets! {
     KafkaRequests "kafka_requests" = |_| a_quarter_beyond(64 * MIB);
     /// What large requests without records may become when they are decoded, until they are answered.
     DecodedRequests "decoded_requests" = |_| ByteBudget::with_share(96 * MIB, 64 * MIB);
+    /// Decoded requests that may wait for long. A user has a share for each kind of [`Waiting`](crate::Waiting).
+    WaitingRequests "waiting_requests" = |sizes| only_shares((sizes.answer_bytes / 2).max(64 * MIB));
     /// Bodies that name an existing access key, until their signature is verified. Each level leaves room for the largest.
     SignedBodies "signed_bodies" = |_| ByteBudget::with_share(32 * MIB, 24 * MIB);
     /// The part of these that names one key from one address.

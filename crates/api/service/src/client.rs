@@ -45,8 +45,8 @@ pub use self::classic_offsets::{GroupCommit, GroupFetch, GroupOffset, GroupOffse
 pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
 pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
-use crate::Budget;
 use crate::service::Service;
+use crate::{Budget, Waiting};
 
 /// Usual requests stay below this, so they never wait behind large ones.
 const UNCOUNTED_DECODED_BYTES_MAX: usize = 256 << 10;
@@ -87,11 +87,18 @@ impl Client {
     /// Waits for the memory that a request may take once it is decoded. The front keeps the permit until it has the answer.
     pub async fn admit_decoded(&self, bytes: usize) -> crate::Result<Option<BytePermit>> {
         // The first node has counted a forwarded call. Counted twice, the calls of two nodes could wait for each other.
-        let is_forwarded = self.user().is_none() && !self.0.may_ask_others();
-        if bytes <= UNCOUNTED_DECODED_BYTES_MAX || is_forwarded {
+        if bytes <= UNCOUNTED_DECODED_BYTES_MAX || self.0.is_of_cluster() {
             return Ok(None);
         }
         Ok(Some(self.budget(Budget::DecodedRequests).acquire(bytes.min(highwater_json::TREE_BYTES_MAX)).await?))
+    }
+
+    /// Takes the memory of a decoded request that may wait for long.
+    ///
+    /// # Errors
+    /// When the user's other requests of this kind have taken it.
+    pub fn admit_waiting(&self, kind: Waiting, bytes: usize) -> crate::Result<Option<BytePermit>> {
+        self.0.admit_waiting(kind, bytes)
     }
 
     /// Checks that the client may publish to a topic, for a front that knows the topic before it reads the messages.

@@ -67,6 +67,7 @@ pub mod topology;
 mod traces;
 pub mod transactions;
 mod trusted_headers;
+mod waiting;
 pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke, holding};
@@ -105,6 +106,7 @@ pub use share::request::{
 pub use share::sessions::ShareSessions;
 pub use traces::TRACEPARENT;
 pub use transactions::Producer;
+pub use waiting::Waiting;
 
 /// Takes a lock, even if a thread has panicked with it.
 fn locked<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

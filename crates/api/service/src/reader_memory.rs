@@ -10,9 +10,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit, Holder};
 use tokio::sync::Notify;
 use tokio::time::timeout;
+
+use crate::COPIED_BELOW_BYTES;
 
 /// The interval at which holders of memory are notified while a request for memory waits.
 const NOTICE_INTERVAL: Duration = Duration::from_millis(500);
@@ -63,6 +66,19 @@ impl ReaderMemory {
     #[must_use]
     pub fn try_acquire(&self, bytes: usize) -> Option<BytePermit> {
         self.budget.try_acquire(bytes.min(self.budget.total()))
+    }
+
+    /// Waits for the memory of an encoded answer, if it is large and for a user. The front keeps the permit until it is sent.
+    pub async fn admit_answer(
+        &self,
+        holder: Option<&Holder>,
+        pieces: &[Bytes],
+    ) -> Result<Option<BytePermit>, AdmissionError> {
+        let bytes: usize = pieces.iter().map(Bytes::len).sum();
+        if bytes < COPIED_BELOW_BYTES || holder.is_none() {
+            return Ok(None);
+        }
+        self.share_of(holder).acquire(bytes).await.map(Some)
     }
 
     /// Resolves when a request for memory has waited for a moment.

@@ -250,7 +250,7 @@ impl Service {
         self.request.session.holder.as_ref()
     }
 
-    fn forwarded_user(&self) -> Option<&UserName> {
+    pub(crate) fn forwarded_user(&self) -> Option<&UserName> {
         self.request.forwarded_user.as_ref().filter(|_| *self.login() == Login::Node)
     }
 

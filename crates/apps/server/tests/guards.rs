@@ -7,3 +7,4 @@ mod headers;
 mod matching;
 mod quotas;
 mod stored;
+mod waiting;

@@ -6,10 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_proto::internal::SQS_STORE;
 use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, USER_METADATA_KEY, methods, v1};
-use highwater_service::front::Resources;
-use highwater_service::{
-    ApiError, COPIED_BELOW_BYTES, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT,
-};
+use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
 use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
@@ -64,18 +61,17 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
         let _decoded = client.admit_decoded(bytes.len() * DECODED_GROWTH).await?;
         drop(permit);
         let answer = call(&client, bytes)?;
-        counted(answer.await?, path, &grpc.resources, &client).await?
+        let answer = answer.await?;
+        // The service has counted the answer of a read.
+        if path != methods::READ.path()
+            && let Some(permit) = grpc.resources.reader_memory.admit_answer(client.holder(), &answer.pieces).await?
+        {
+            answer.holding(permit)
+        } else {
+            answer
+        }
     };
     Ok(wire::single(&grpc.resources, answer))
-}
-
-/// Counts a large answer to a user as memory of readers, unless it is a read, which the service has counted.
-async fn counted(answer: Encoded, path: &str, resources: &Resources, client: &Client) -> Result<Encoded> {
-    let bytes: usize = answer.pieces.iter().map(Bytes::len).sum();
-    if bytes < COPIED_BELOW_BYTES || client.holder().is_none() || path == methods::READ.path() {
-        return Ok(answer);
-    }
-    Ok(answer.holding(resources.reader_memory.share_of(client.holder()).acquire(bytes).await?))
 }
 
 /// Each call logs in by itself, before its body is read.

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_service::Client;
@@ -32,6 +33,8 @@ pub(super) struct Call {
     /// The name of the listener that accepted the connection.
     pub(super) listener: Option<Arc<str>>,
     pub(super) body: Reader,
+    /// The longest wait for records for which the node has the memory.
+    pub(super) wait_max: Duration,
 }
 
 /// An invalid request, which ends the connection.
@@ -71,11 +74,14 @@ impl Call {
         let mut body = Reader::new(bytes, false).without(omitted);
         let (key, version, correlation) = (body.i16()?, body.i16()?, body.i32()?);
         let api = Api::from_key(key).ok_or(BadRequest::NotServed { key, version })?;
+        let wait_max = Duration::MAX;
         if !api.serves(version) {
             return match api {
                 // A client does not know the served versions before this request, so the answer uses the oldest one
                 // (KIP-511).
-                Api::ApiVersions => Ok(Self { api, version, correlation, client_id: None, peer, listener, body }),
+                Api::ApiVersions => {
+                    Ok(Self { api, version, correlation, client_id: None, peer, listener, body, wait_max })
+                }
                 _ => Err(BadRequest::NotServed { key, version }),
             };
         }
@@ -83,7 +89,7 @@ impl Call {
         let client_id = body.nullable_text()?;
         let mut body = body.flexible(api.is_flexible(version));
         body.tags()?;
-        Ok(Self { api, version, correlation, client_id, peer, listener, body })
+        Ok(Self { api, version, correlation, client_id, peer, listener, body, wait_max })
     }
 
     /// Returns a writer for the body of the answer.

@@ -1,9 +1,10 @@
 //! Calls the module of a request's API.
 
-use bytes::Bytes;
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
 use highwater_runtime::admission::BytePermit;
-use highwater_service::{COPIED_BELOW_BYTES, holding};
+use highwater_service::{Waiting, holding};
 
 use super::api::Api;
 use super::call::{BadRequest, Call, Outcome, Pending};
@@ -20,6 +21,10 @@ use super::{
 
 /// An element of four bytes takes about 512 with its result.
 const DECODED_GROWTH: usize = 128;
+/// A fetch that waits takes about so many times the permit of its frame.
+const FETCH_GROWTH: usize = 6;
+/// The wait of a fetch that holds the memory of other requests. With none at all, its client would ask without a pause.
+const SHORT_WAIT: Duration = Duration::from_millis(100);
 
 /// The sessions that end with a connection.
 #[derive(Default)]
@@ -30,42 +35,50 @@ pub(super) struct Sessions {
 
 /// Accepts a request. `permit` covers its bytes.
 pub(super) async fn accept(
-    call: Call,
+    mut call: Call,
     permit: BytePermit,
     context: &Context,
     sessions: &mut Sessions,
 ) -> Result<Pending, BadRequest> {
-    if call.api == Api::Produce {
-        return Ok(produce::accept(call, permit, context).await?);
-    }
     let envelope = call.envelope();
-    if is_of_consumers(call.api) {
-        return Ok(Pending::Ready(envelope.seal(answer(call, context, sessions).await?)));
-    }
-    let Ok(_decoded) = context.client.admit_decoded(call.body.unread_bytes() * DECODED_GROWTH).await else {
-        return Ok(Pending::Ready(Outcome::Close));
+    // Those that wait for records or for each other give up the permit, which the user's other requests need.
+    let outcome = match call.api {
+        Api::Produce => return Ok(produce::accept(call, permit, context).await?),
+        Api::JoinGroup => envelope.seal(Box::pin(groups::join::answer(call, permit, context)).await?),
+        Api::SyncGroup => envelope.seal(Box::pin(groups::sync::answer(call, permit, context)).await?),
+        Api::Fetch | Api::ShareFetch => {
+            let bytes = permit.bytes() * FETCH_GROWTH;
+            let memory = if let Ok(memory) = context.client.admit_waiting(Waiting::Fetches, bytes) {
+                drop(permit);
+                Ok(memory)
+            } else {
+                call.wait_max = SHORT_WAIT;
+                context.client.admit_decoded(bytes).await
+            };
+            let Ok(_memory) = memory else { return Ok(Pending::Ready(Outcome::Close)) };
+            envelope.seal(answer(call, context, sessions).await?)
+        }
+        _ => {
+            let Ok(_decoded) = context.client.admit_decoded(call.body.unread_bytes() * DECODED_GROWTH).await else {
+                return Ok(Pending::Ready(Outcome::Close));
+            };
+            let body = answer(call, context, sessions).await?;
+            drop(permit);
+            with_memory(envelope.seal(body), context).await
+        }
     };
-    let body = answer(call, context, sessions).await?;
-    drop(permit);
-    Ok(Pending::Ready(counted(envelope.seal(body), context).await))
+    Ok(Pending::Ready(outcome))
 }
 
-/// These wait for records or for each other, so they must not keep other requests waiting. Fetches count their own answers.
-const fn is_of_consumers(api: Api) -> bool {
-    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
-}
-
-/// Counts a large answer to a user as memory of readers, until it is sent.
-async fn counted(outcome: Outcome, context: &Context) -> Outcome {
+/// Has the last piece of an answer hold the memory of all.
+async fn with_memory(outcome: Outcome, context: &Context) -> Outcome {
     let Outcome::Answer(mut pieces) = outcome else { return outcome };
-    let bytes = pieces.iter().map(Bytes::len).sum();
-    if bytes >= COPIED_BELOW_BYTES
-        && let Some(holder) = context.client.holder()
+    let Ok(permit) = context.front.reader_memory.admit_answer(context.client.holder(), &pieces).await else {
+        return Outcome::Close;
+    };
+    if let Some(permit) = permit
         && let Some(last) = pieces.pop()
     {
-        let Ok(permit) = context.front.reader_memory.share_of(Some(holder)).acquire(bytes).await else {
-            return Outcome::Close;
-        };
         pieces.push(holding(last, permit));
     }
     Outcome::Answer(pieces)
@@ -80,8 +93,13 @@ fn ready(answer: Result<Writer, Malformed>) -> Answer<'static> {
 /// Each API has a future of its own, so that a request does not allocate the size of the largest.
 fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> Answer<'a> {
     match call.api {
-        // Handled before: the answer of the first follows later, and the others need no login.
-        Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
+        // Handled before: the first three take their permits along, and the others need no login.
+        Api::Produce
+        | Api::JoinGroup
+        | Api::SyncGroup
+        | Api::ApiVersions
+        | Api::SaslHandshake
+        | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
         Api::Fetch => Box::pin(fetch::answer(call, context, &mut sessions.fetch)),
         Api::ShareFetch | Api::ShareAcknowledge => Box::pin(share::records::answer(call, context, &mut sessions.share)),
         Api::DescribeForStandby => Box::pin(super::describe_for_standby::answer(call, context)),
@@ -95,10 +113,8 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),
         Api::OffsetFetch => Box::pin(groups::offset_fetch::answer(call, context)),
         Api::FindCoordinator => Box::pin(groups::find_coordinator::answer(call, context)),
-        Api::JoinGroup => Box::pin(groups::join::answer(call, context)),
         Api::Heartbeat => Box::pin(groups::heartbeat::answer(call, context)),
         Api::LeaveGroup => Box::pin(groups::leave::answer(call, context)),
-        Api::SyncGroup => Box::pin(groups::sync::answer(call, context)),
         Api::DescribeGroups => Box::pin(groups::describe::answer(call, context)),
         Api::ConsumerGroupHeartbeat => Box::pin(groups::consumer_heartbeat::answer(call, context)),
         Api::ConsumerGroupDescribe => Box::pin(groups::consumer_describe::answer(call, context)),

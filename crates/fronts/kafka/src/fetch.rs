@@ -18,7 +18,8 @@ use super::wire::{Malformed, Writer};
 pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut SessionSlot) -> Result<Writer, Malformed> {
     let Context { client, front } = context;
     let turn = front.turns.fetch_add(1, Ordering::Relaxed);
-    let request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
+    let mut request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
+    request.fetch.wait = request.fetch.wait.min(call.wait_max);
     Ok(match slot.enter(&request, client.holder(), &front.fetch_sessions, client.clock().instant()) {
         Ok(Some(CachedFetchSession { id, partitions, .. })) => {
             let changes = client.fetch_in(partitions, &request.fetch).await;

@@ -53,7 +53,7 @@ impl Service {
         if self.audit.topic() == Some(topic.as_str()) { Err(not_writable(topic.as_str())) } else { Ok(()) }
     }
 
-    fn is_of_cluster(&self) -> bool {
+    pub(crate) fn is_of_cluster(&self) -> bool {
         match self.login() {
             Login::Node => true,
             // The nodes of a cluster without logins have none either.

@@ -67,8 +67,9 @@ const FOR_EVERYBODY: [&str; 29] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 17] = [
+const NO_OPERATIONS: [&str; 18] = [
     "admit_decoded",
+    "admit_waiting",
     "check_manager",
     "broadcast",
     "charge_requests",

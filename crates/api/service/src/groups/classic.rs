@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use highwater_groups::consumer::command::{self, Identity, InvalidJoin, JoinError, Leaver};
 use highwater_groups::consumer::consumer_protocol::{CONSUMERS, read_subscription, write_assignment};
+use highwater_groups::consumer::limits::MEMBER_BYTES_MAX;
 use highwater_groups::consumer::{
     Assignment, Client, ClientHost, ClientId, GenerationId, GroupId, IdError, InstanceId, MemberId, Protocol,
     ProtocolName, ProtocolType,
@@ -169,6 +170,10 @@ impl JoinGroup {
     /// has another format.
     pub(crate) fn subscribed_topics(&self) -> Option<Vec<String>> {
         let (_, metadata) = self.protocols.first().filter(|_| self.protocol_type == CONSUMERS)?;
+        // The coordinator refuses such a member, whose names would take many times their size.
+        if metadata.len() > MEMBER_BYTES_MAX {
+            return None;
+        }
         read_subscription(metadata).map(|(topics, _)| topics)
     }
 

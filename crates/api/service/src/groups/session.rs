@@ -18,6 +18,7 @@ mod commits;
 mod feed;
 mod join;
 mod member;
+mod memory;
 mod open;
 mod relay;
 mod starts;
@@ -53,10 +54,10 @@ impl Service {
         mut requests: Requests<Kind>,
         answers: Answers<v1::SessionResponse>,
     ) -> Result<()> {
-        let open = match self.first_request(&mut requests, &answers).await? {
-            None => return Ok(()),
-            Some(Kind::Open(open)) => open,
-            Some(_) => return Err(ApiError::invalid("the first message of a session must be `open`")),
+        let Some(first) = self.first_request(&mut requests, &answers).await? else { return Ok(()) };
+        let _memory = self.admit_to_session(&first)?;
+        let Kind::Open(open) = first else {
+            return Err(ApiError::invalid("the first message of a session must be `open`"));
         };
         let group = GroupId::new(&open.group)?;
         let opening = Opening::of(&open, self.address())?;

@@ -7,6 +7,7 @@
 //! - The worker never has more messages than it gave credit for.
 //! - The answers that wait for a slow client are bounded: at the limit, no requests are taken and no credit is granted.
 
+mod admitted;
 mod leased;
 mod session;
 mod unsettled;

@@ -70,6 +70,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
         Budget::KafkaRequests => (&[KafkaRequest(3, 2 * MIB)], ALL, user),
         Budget::DecodedRequests => (&[DenseJson], 0, user),
+        // `waiting` fills it.
+        Budget::WaitingRequests => (&[], 0, user),
         Budget::SignedBodies => (&[SqsBody(Some(2))], ALL, address),
         Budget::BodiesOfKey => (&[SqsBody(Some(1))], ALL, address.part(&keys[0])),
         Budget::StrangersBodies => (&[SqsBody(None)], ALL, address),

@@ -1,18 +1,19 @@
 //! `JoinGroup`: joins the next generation of a consumer group, and waits for the other members.
 
+use highwater_runtime::admission::BytePermit;
 use highwater_service::{JoinGroup, JoinOutcome, Rejection};
 
-use super::{read_ids, write_ids};
+use super::{read_ids, waiting, write_ids};
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::KafkaCode;
 use crate::rejection::rejected;
 use crate::wire::{Malformed, Writer};
 
-pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(crate) async fn answer(mut call: Call, permit: BytePermit, context: &Context) -> Result<Writer, Malformed> {
     let request = read(&mut call)?;
     let member = request.ids.member.clone();
-    let outcome = context.client.join_group(request).await;
+    let outcome = waiting(context, permit, request.protocols.len(), context.client.join_group(request)).await;
     Ok(write(call.writer(), call.version, &member, &outcome))
 }
 

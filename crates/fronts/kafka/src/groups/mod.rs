@@ -14,8 +14,10 @@ pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
 pub(super) mod sync;
 
-use highwater_service::{ApiError, MemberIds, Membership};
+use highwater_runtime::admission::BytePermit;
+use highwater_service::{ApiError, MemberIds, Membership, Rejection, Subject, Waiting};
 
+use super::context::Context;
 use super::error::{KafkaCode, Refusal};
 use super::wire::{Malformed, Reader, Writer};
 
@@ -40,4 +42,17 @@ fn write_ids(body: &mut Writer, ids: &MemberIds, has_instance: bool) {
     if has_instance {
         body.nullable_text(ids.instance.as_deref());
     }
+}
+
+/// Runs a request with so many items that waits for other members. It gives up the permit of its frame, which they need.
+async fn waiting<T>(
+    context: &Context,
+    permit: BytePermit,
+    items: usize,
+    operation: impl Future<Output = Result<T, Rejection>>,
+) -> Result<T, Rejection> {
+    let admitted = context.client.admit_waiting(Waiting::Members, permit.bytes() + items * Waiting::ITEM_BYTES);
+    let _memory = admitted.map_err(|error| Rejection { subject: Subject::Group, error })?;
+    drop(permit);
+    operation.await
 }

@@ -1,18 +1,20 @@
 //! `SyncGroup`: returns a member's assignment. The leader of the group sends the assignments of all members.
 
+use highwater_runtime::admission::BytePermit;
 use highwater_service::{MemberAssignment, SyncGroup};
 
-use super::read_membership;
+use super::{read_membership, waiting};
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::{Refusal, code_of};
 use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
-pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(crate) async fn answer(mut call: Call, permit: BytePermit, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
     let request = read(&mut call.body, version)?;
-    let synced = context.client.sync_group(request).await.map_err(rejected);
+    let synced =
+        waiting(context, permit, request.assignments.len(), context.client.sync_group(request)).await.map_err(rejected);
     Ok(write(call.writer(), version, &synced))
 }
 

@@ -31,7 +31,12 @@ pub(crate) async fn answer(
 ) -> Result<Writer, Malformed> {
     let is_fetch = call.api == Api::ShareFetch;
     let result = match read(&mut call.body, call.version, is_fetch)? {
-        Ok(request) => context.client.share_records(sessions, &request).await.map_err(rejected),
+        Ok(mut request) => {
+            if let Some(fetch) = &mut request.fetch {
+                fetch.wait = fetch.wait.min(call.wait_max);
+            }
+            context.client.share_records(sessions, &request).await.map_err(rejected)
+        }
         Err(error) => Err(error.into()),
     };
     let mut body = call.writer();

@@ -11,17 +11,19 @@ use highwater_broker::coordinator::{CoordinatorError, CoordinatorHandle, receive
 use highwater_groups::consumer::command::{CommitError, CommitOffsets, Committed, Identity, MemberError, NewOffset};
 use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_proto::v1;
+use highwater_runtime::admission::BytePermit;
 use highwater_types::TopicPartition;
 
 use crate::error::{ApiError, Result};
 use crate::groups::mismatched;
 
 /// A commit of the client, with the offsets that were rejected before it was sent.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Commit {
     pub(super) request: u64,
     pub(super) offsets: Vec<(TopicPartition, NewOffset)>,
     pub(super) refused: Vec<v1::RefusedOffset>,
+    pub(super) memory: Option<BytePermit>,
 }
 
 /// A commit, the identity that it was sent with, and the coordinator's answer.
@@ -33,7 +35,7 @@ pub(super) struct FinishedCommit {
 
 pub(super) enum Outcome {
     /// The client gets the answer, to which the offsets that the coordinator rejected have yet to be added.
-    Answered(v1::SessionCommitted, Committed),
+    Answered(v1::SessionCommitted, Committed, Option<BytePermit>),
     /// The commit waits for the next generation, which the member has to join.
     Deferred,
     /// The session has to end.
@@ -124,7 +126,7 @@ impl Commits {
         match result {
             Ok(Answer::Commit(Ok(committed))) => {
                 let answer = answered(commit.refused.clone(), None);
-                Outcome::Answered(answer, committed)
+                Outcome::Answered(answer, committed, commit.memory)
             }
             Ok(Answer::Commit(Err(CommitError::RebalanceInProgress { .. }))) => self.defer(commit),
             Ok(Answer::Commit(Err(CommitError::Member(MemberError::IllegalGeneration { .. }))))
@@ -135,12 +137,12 @@ impl Commits {
             Ok(Answer::Commit(Err(CommitError::Member(refused)))) => Outcome::Over(refused.into()),
             Ok(Answer::Commit(Err(refused))) => {
                 let answer = answered(Vec::new(), Some(&refused.into()));
-                Outcome::Answered(answer, Committed::default())
+                Outcome::Answered(answer, Committed::default(), None)
             }
             Ok(other) => Outcome::Over(mismatched(&other)),
             Err(refused @ (CoordinatorError::DiskFull { .. } | CoordinatorError::NotOpened { .. })) => {
                 let answer = answered(Vec::new(), Some(&refused.into()));
-                Outcome::Answered(answer, Committed::default())
+                Outcome::Answered(answer, Committed::default(), None)
             }
             Err(error) => Outcome::Over(error.into()),
         }

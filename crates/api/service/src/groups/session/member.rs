@@ -26,6 +26,7 @@ use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_proto::v1::session_request::Kind as Request;
 use highwater_proto::v1::session_response::Kind;
+use highwater_runtime::admission::BytePermit;
 use highwater_types::{ErrorCode, Offset, Timestamp, TopicId, TopicPartition};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -45,8 +46,8 @@ use crate::error::{ApiError, Result};
 const ANSWERS_WAITING_MAX: usize = 64;
 /// Records are taken from the feeds only while fewer messages wait for the client.
 const ANSWERS_WAITING_FOR_RECORDS: usize = 2;
-/// Requests of the client are taken only while fewer commits are in flight.
-const COMMITS_MAX: usize = 256;
+/// Requests of the client are taken only while fewer commits and seeks are in flight.
+const IN_FLIGHT_MAX: usize = 256;
 /// Items of feeds that wait for the stream; beside these, each feed holds one.
 const ITEMS_WAITING_MAX: usize = 2;
 
@@ -75,6 +76,8 @@ pub(super) struct Member {
     coordinator: CoordinatorHandle,
     group: GroupId,
     opening: Opening,
+    /// The memory of a subscription that has replaced the first.
+    subscription_memory: Option<BytePermit>,
     opened_at: Timestamp,
     /// The topics that existed when the stream was opened.
     topics_at_open: BTreeSet<TopicId>,
@@ -136,6 +139,7 @@ impl Member {
         let credit = Arc::new(Credit::default());
         credit.give(opening.credit);
         Self {
+            subscription_memory: None,
             opened_at: service.clock.now(),
             topics_at_open: topics.iter().copied().collect(),
             id,
@@ -213,7 +217,8 @@ impl Member {
                 self.leave().await;
                 return Ok(End::Left);
             }
-            let takes_requests = waiting < ANSWERS_WAITING_MAX && self.commits.len() < COMMITS_MAX && !self.is_leaving;
+            let in_flight = self.commits.len() + self.seeks.len();
+            let takes_requests = waiting < ANSWERS_WAITING_MAX && in_flight < IN_FLIGHT_MAX && !self.is_leaving;
             // The session timeout runs only once the member is in a generation: the client sends heartbeats from then
             // on.
             let is_in = self.has_joined;
@@ -261,9 +266,9 @@ impl Member {
     fn committed(&mut self, commit: FinishedCommit) -> Result<()> {
         let Some(now) = self.identity() else { return Ok(()) };
         match self.commits.outcome(commit, &now, self.joining.is_some()) {
-            Outcome::Answered(mut answer, committed) => {
+            Outcome::Answered(mut answer, committed, memory) => {
                 answer.refused.extend(committed.refused.into_iter().map(|one| self.service.refused(one)));
-                self.send(Kind::Committed(answer));
+                self.send_holding(Kind::Committed(answer), memory);
                 Ok(())
             }
             Outcome::Deferred => {
@@ -299,7 +304,13 @@ impl Member {
     }
 
     fn send(&mut self, kind: Kind) {
-        self.answers.push(v1::SessionResponse { kind: Some(kind) });
+        self.send_holding(kind, None);
+    }
+
+    /// Sends an answer that keeps the memory of its request until the client has taken it.
+    fn send_holding(&mut self, kind: Kind, permit: Option<BytePermit>) {
+        let message = v1::SessionResponse { kind: Some(kind) };
+        self.answers.push(crate::Answer { message, permit, has_log_slices: false });
     }
 
     fn session_timeout(&self) -> Duration {

@@ -25,10 +25,16 @@ impl Service {
         let RemoteStream { requests: outgoing, answers: mut incoming } = coordinator;
         let up = async move {
             while let Some(request) = requests.next().await {
-                let request = v1::SessionRequest { kind: Some(request?) };
+                let request = request?;
+                let memory = self.admit_to_session(&request)?;
+                let request = v1::SessionRequest { kind: Some(request) };
                 // When the stream to the coordinator has ended, the answers carry the reason.
                 if outgoing.send(request).await.is_err() {
                     break;
+                }
+                if memory.is_some() {
+                    // The request stays decoded until the connection has emptied the channel.
+                    let _emptied = outgoing.reserve_many(outgoing.max_capacity()).await;
                 }
             }
             Ok::<(), ApiError>(())

@@ -7,8 +7,10 @@ use futures_util::stream::StreamExt;
 use highwater_proto::v1;
 use highwater_proto::v1::work_request::Kind as WorkRequest;
 use highwater_proto::v1::work_response::Kind;
+use prost::Message as _;
 
-use super::unsettled::{Granted, Unsettled};
+use super::admitted::Admitted;
+use super::unsettled::{Granted, Settled, Unsettled};
 use crate::answers::{Answer, Answers, Requests, ended_by, is_cancel, is_cancelled};
 use crate::error::{ApiError, Result};
 use crate::queues::limits::ANSWER_BYTES;
@@ -40,6 +42,8 @@ pub(super) struct WorkStream {
     /// Follows the size of the messages, so that few are leased only to be returned.
     grant_max: usize,
     settled: u64,
+    /// The most settle requests in flight. It is 1 after one that had to wait for memory, so that none overtakes it.
+    settles_max: usize,
     /// Set if each credit gets one answer, as older nodes ask: true while the client has to be told of new messages.
     awaits_news: Option<bool>,
     is_draining: bool,
@@ -63,6 +67,7 @@ impl WorkStream {
             credit: open.credit as usize,
             grant_max: MESSAGES_MAX,
             settled: 0,
+            settles_max: SETTLES_MAX,
             awaits_news: open.credit_lapses.then_some(false),
             is_draining: false,
             answers,
@@ -82,7 +87,7 @@ impl WorkStream {
         while !(self.is_draining && self.unsettled.is_empty() && self.answers.waiting() == 0) {
             let (waiting, credit, grant_max) = (self.answers.waiting(), self.credit, self.grant_max);
             let takes_requests = waiting < ANSWERS_WAITING_MAX
-                && self.unsettled.settling.len() < SETTLES_MAX
+                && self.unsettled.settling.len() < self.settles_max
                 && (self.awaits_news.is_none() || self.unsettled.taking.len() < SETTLES_MAX);
             let wants =
                 self.awaits_news.unwrap_or(credit > 0 && waiting < ANSWERS_WAITING_FOR_MESSAGES && !self.is_draining);
@@ -94,12 +99,7 @@ impl WorkStream {
                     self.unsettled.is_cancelled = is_cancelled(&mut requests, END_TIMEOUT).await;
                     break;
                 },
-                Some(settled) = self.unsettled.settling.next() => {
-                    self.unsettled.settled(&settled);
-                    self.settled += 1;
-                    self.skipped.end_rests();
-                    self.send(Kind::Settled(settled.1));
-                }
+                Some(settled) = self.unsettled.settling.next() => self.confirm(settled?),
                 Some(granted) = self.unsettled.taking.next() => self.deliver(granted)?,
                 request = requests.next(), if takes_requests => match request.transpose() {
                     Ok(Some(request)) => self.take(request)?,
@@ -125,15 +125,33 @@ impl WorkStream {
             WorkRequest::Credit(credit) => self.credit = self.credit.saturating_add(credit.messages as usize),
             WorkRequest::Drain(v1::WorkDrain {}) => self.is_draining = true,
             WorkRequest::Keep(v1::WorkKeep {}) => self.unsettled.is_kept = true,
-            WorkRequest::Settle(v1::SettleBatch { request, outcomes }) => {
-                let (worker, tokens) =
-                    (Arc::clone(&self.worker), outcomes.iter().map(|it| token::from_wire(&it.token).ok()).collect());
-                self.unsettled.settling.push(Box::pin(async move {
-                    (tokens, v1::SettledBatch { request, results: worker.settle(outcomes).await })
-                }));
-            }
+            WorkRequest::Settle(batch) => self.settle(batch)?,
         }
         Ok(())
+    }
+
+    fn settle(&mut self, batch: v1::SettleBatch) -> Result<()> {
+        let worker = Arc::clone(&self.worker);
+        let admitted = Admitted::of(&worker.service, batch)?;
+        self.settles_max = if matches!(admitted, Admitted::Decoded(..)) { SETTLES_MAX } else { 1 };
+        self.unsettled.settling.push(Box::pin(async move {
+            let (v1::SettleBatch { request, outcomes }, permit) = admitted.decoded(&worker.service).await?;
+            let tokens = outcomes.iter().map(|it| token::from_wire(&it.token).ok()).collect();
+            Ok((tokens, v1::SettledBatch { request, results: worker.settle(outcomes).await }, permit))
+        }));
+        Ok(())
+    }
+
+    fn confirm(&mut self, settled: Settled) {
+        self.unsettled.settled(&settled);
+        self.settled += 1;
+        self.skipped.end_rests();
+        let (_, answer, mut permit) = settled;
+        if let Some(permit) = &mut permit {
+            permit.shrink_to(size_of_val(answer.results.as_slice()) + answer.encoded_len());
+        }
+        let message = v1::WorkResponse { kind: Some(Kind::Settled(answer)) };
+        self.answers.push(Answer { message, permit, has_log_slices: false });
     }
 
     fn use_turn(&mut self, partition: u32, count: usize) {

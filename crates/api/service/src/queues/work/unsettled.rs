@@ -30,13 +30,13 @@ pub(super) struct Granted {
     pub(super) result: Result<(Reply, Option<BytePermit>)>,
 }
 
-/// The valid tokens of a settle request, and its answer.
-pub(super) type Settled = (Vec<Option<(PartitionId, AckToken)>>, v1::SettledBatch);
+/// The valid tokens of a settle request, its answer, and the permit for its memory.
+pub(super) type Settled = (Vec<Option<(PartitionId, AckToken)>>, v1::SettledBatch, Option<BytePermit>);
 
 #[derive(Default)]
 pub(super) struct Unsettled {
     pub(super) taking: FuturesUnordered<BoxFuture<'static, Granted>>,
-    pub(super) settling: FuturesUnordered<BoxFuture<'static, Settled>>,
+    pub(super) settling: FuturesUnordered<BoxFuture<'static, Result<Settled>>>,
     /// Partitions without any are absent.
     leased: BTreeMap<PartitionId, LeasedMessages>,
     /// The large messages with their sizes, in the order in which they were sent.
@@ -59,7 +59,7 @@ impl Unsettled {
         self.oversized.extend((reply.bytes > ANSWER_BYTES).then_some((first.token, reply.bytes)));
     }
 
-    pub(super) fn settled(&mut self, (tokens, answer): &Settled) {
+    pub(super) fn settled(&mut self, (tokens, answer, _): &Settled) {
         for (token, result) in tokens.iter().zip(&answer.results) {
             let Some((partition, token)) = token else { continue };
             self.oversized.retain(|(large, _)| large != token);
@@ -80,7 +80,9 @@ impl Unsettled {
         };
         let sent = async {
             while let Some(settled) = self.settling.next().await {
-                self.settled(&settled);
+                if let Ok(settled) = settled {
+                    self.settled(&settled);
+                }
             }
             let cause = self.oversized.first().copied().filter(|_| self.is_cancelled);
             if cause.is_some() || !self.is_kept {

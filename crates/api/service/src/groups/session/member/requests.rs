@@ -3,6 +3,7 @@
 use highwater_proto::v1;
 use highwater_proto::v1::session_request::Kind as Request;
 use highwater_proto::v1::session_response::Kind;
+use highwater_runtime::admission::BytePermit;
 use highwater_types::{ErrorCode, Offset, OffsetRange, TopicPartition};
 
 use super::super::assigned::{AssignedPartition, Feeding, Stage};
@@ -15,6 +16,8 @@ use crate::groups::offsets::refused_of;
 
 impl Member {
     pub(super) async fn take(&mut self, request: Request) -> Result<()> {
+        // A request that is done at once is not refused for lack of memory.
+        let memory = self.service.admit_to_session(&request);
         match request {
             Request::Open(_) => return Err(ApiError::invalid("the session is already open; start a new one")),
             Request::Heartbeat(v1::SessionHeartbeat {}) => {
@@ -24,13 +27,17 @@ impl Member {
             Request::Credit(credit) => self.credit.give(credit.bytes),
             Request::Commit(commit) => {
                 self.heard_at = self.service.clock.instant();
-                self.commit(commit).await?;
+                match memory {
+                    Ok(memory) => self.commit(commit, memory).await?,
+                    Err(error) => self.refuse_commit(commit.request, &error),
+                }
             }
             Request::Released(released) => self.release(&released.partitions),
             Request::Pause(names) => self.set_paused(&names.partitions, true),
             Request::Resume(names) => self.set_paused(&names.partitions, false),
             Request::Seek(seek) => self.seek(seek),
             Request::Subscribe(subscription) => {
+                self.subscription_memory = memory?;
                 self.opening.subscription = Subscription::of(subscription)?;
                 self.check_topics();
             }
@@ -39,11 +46,15 @@ impl Member {
         Ok(())
     }
 
-    async fn commit(&mut self, commit: v1::SessionCommit) -> Result<()> {
+    fn refuse_commit(&mut self, request: u64, error: &ApiError) {
+        let error = Some(error.to_message());
+        self.send(Kind::Committed(v1::SessionCommitted { request, refused: Vec::new(), error }));
+    }
+
+    async fn commit(&mut self, commit: v1::SessionCommit, memory: Option<BytePermit>) -> Result<()> {
         let v1::SessionCommit { request, offsets: commits } = commit;
         if let Err(error) = self.learn_ends(&commits).await {
-            let error = Some(error.to_message());
-            self.send(Kind::Committed(v1::SessionCommitted { request, refused: Vec::new(), error }));
+            self.refuse_commit(request, &error);
             return Ok(());
         }
         let (mut offsets, mut refused) = (Vec::with_capacity(commits.len()), Vec::new());
@@ -59,11 +70,11 @@ impl Member {
         }
         match self.identity().filter(|_| !offsets.is_empty()) {
             Some(by) => {
-                let commit = Commit { request, offsets, refused };
+                let commit = Commit { request, offsets, refused, memory };
                 self.commits.send(&self.coordinator, &self.group, &by, commit).await
             }
             None => {
-                self.send(Kind::Committed(v1::SessionCommitted { request, refused, error: None }));
+                self.send_holding(Kind::Committed(v1::SessionCommitted { request, refused, error: None }), memory);
                 Ok(())
             }
         }
