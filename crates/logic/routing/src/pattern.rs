@@ -117,6 +117,11 @@ impl Pattern {
         !self.arounds.is_empty()
     }
 
+    /// Returns the steps that a comparison with a name takes.
+    pub(crate) fn steps_for(&self, name: &str) -> usize {
+        search::run(self, name).steps
+    }
+
     pub fn is_match(&self, name: &str) -> bool {
         search::run(self, name).is_match
     }

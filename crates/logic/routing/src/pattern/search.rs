@@ -5,6 +5,10 @@ use regex_syntax::is_word_character;
 
 use super::{Entry, Pattern, Step, StepId};
 
+/// Preparing a search takes time too, even if it ends at the first character.
+const STEPS_TO_BEGIN: usize = 8;
+const VISITS_CLEARED_IN_STEP: usize = 32;
+
 pub(super) struct Outcome {
     pub(super) is_match: bool,
     pub(super) steps: usize,
@@ -33,7 +37,7 @@ pub(super) fn run(pattern: &Pattern, name: &str) -> Outcome {
         round: 0,
         pending: Vec::new(),
         following: Vec::new(),
-        steps: 0,
+        steps: STEPS_TO_BEGIN + pattern.steps.len() / VISITS_CLEARED_IN_STEP,
     };
     for (number, entry) in pattern.arounds.iter().enumerate() {
         search.pass(*entry, Some(1 << number));

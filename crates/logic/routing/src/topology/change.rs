@@ -212,7 +212,7 @@ impl Topology {
     /// Sets or removes a policy, and renews what it has governed or governs now.
     fn replace_policy(&mut self, vhost: &str, is_operator: bool, name: &str, policy: Option<&Policy>) {
         let Some(contents) = self.vhosts.get_mut(vhost) else { return };
-        let changed = contents.policies.replace(is_operator, name, policy);
+        let changed = contents.replace_policy(is_operator, name, policy);
         let is_affected = |name: &str, kind| changed.iter().any(|policy| policy.matches(name, kind));
         let before = contents.clone();
         let exchanges = before.sources().map(|source| &source.exchange.name);

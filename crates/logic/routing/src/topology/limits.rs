@@ -35,6 +35,11 @@ pub const POLICIES_MAX: usize = 2_000;
 /// The most memory of their compiled patterns, and the share of one virtual host.
 pub const PATTERNS_BYTES_MAX: usize = 16 << 20;
 pub const VHOST_PATTERNS_BYTES_MAX: usize = 2 << 20;
+/// The most steps for comparing one name with all policies of its virtual host, which take about a millisecond.
+pub const NAME_STEPS_MAX: usize = 250_000;
+/// The same for all names of one user in a virtual host, and for those of all users. Each start of a node repeats them.
+pub const USER_STEPS_MAX: usize = 100_000_000;
+pub const VHOST_STEPS_MAX: usize = USER_STEPS_MAX + USER_STEPS_MAX / 4;
 /// The longest pattern of a policy, and the longest description or list of tags of a virtual host, in bytes.
 pub const TEXT_BYTES_MAX: usize = 4 << 10;
 

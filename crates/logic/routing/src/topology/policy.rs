@@ -131,6 +131,10 @@ impl PartialEq for Compiled {
 impl Eq for Compiled {}
 
 impl Compiled {
+    pub(super) fn steps_for(&self, name: &str) -> usize {
+        self.pattern.steps_for(name)
+    }
+
     /// As in RabbitMQ, a policy passes over a queue whose kind lacks one of its settings.
     pub(super) fn matches(&self, name: &str, kind: Option<QueueKind>) -> bool {
         self.policy.apply_to.covers(kind)
@@ -159,8 +163,13 @@ impl Applied {
 pub(super) struct Policies(Map<(bool, String), Arc<Compiled>>);
 
 impl Policies {
-    /// Sets or removes a policy. Returns the old and the new one, which tell what may have changed.
-    pub(super) fn replace(&mut self, is_operator: bool, name: &str, policy: Option<&Policy>) -> Vec<Arc<Compiled>> {
+    /// Sets or removes a policy. Returns the old and the new one.
+    pub(super) fn replace(
+        &mut self,
+        is_operator: bool,
+        name: &str,
+        policy: Option<&Policy>,
+    ) -> [Option<Arc<Compiled>>; 2] {
         let key = (is_operator, name.to_owned());
         let new =
             policy.map(|it| Arc::new(Compiled { pattern: Stored::new(&it.pattern), policy: Arc::new(it.clone()) }));
@@ -169,7 +178,7 @@ impl Policies {
             Some(new) => self.0.insert_mut(key, new),
             None => _ = self.0.remove_mut(&key),
         }
-        old.into_iter().chain(new).collect()
+        [old, new]
     }
 
     /// Among equal priorities the first name wins, so that every node chooses the same.

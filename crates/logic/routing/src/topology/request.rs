@@ -191,6 +191,7 @@ impl Topology {
         }
         check_unreserved("exchange", &exchange.name)?;
         self.check_room_for(Measure::Exchanges, &exchange.creator)?;
+        self.check_steps(vhost, &exchange.name, &exchange.creator)?;
         Ok(Some(Change::ExchangeDeclared { vhost: vhost.to_owned(), exchange: exchange.clone() }))
     }
 
@@ -213,6 +214,7 @@ impl Topology {
         }
         self.check_queue_limit(queue)?;
         self.check_room_for(Measure::Queues, &queue.creator)?;
+        self.check_steps(&queue.vhost, &queue.name, &queue.creator)?;
         Ok(Some(Change::QueueDeclared(Arc::clone(queue))))
     }
 

@@ -87,9 +87,9 @@ impl Measure {
     }
 }
 
-/// An amount of each [`Measure`].
+/// An amount of each [`Measure`], and the steps for comparing names with policies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Usage([usize; 5]);
+pub(super) struct Usage([usize; 6]);
 
 impl Usage {
     pub(super) fn of_exchange(exchange: &Exchange) -> Self {
@@ -109,12 +109,21 @@ impl Usage {
         let [exchanges, queues, bindings] =
             [Measure::Exchanges, Measure::Queues, Measure::Bindings].map(|one| usize::from(one == kind));
         let memory = arguments.size() + words.saturating_sub(USUAL_WORDS) * WORD_MEMORY_BYTES;
-        Self([exchanges, queues, bindings, bytes + words * WORD_BYTES, memory])
+        Self([exchanges, queues, bindings, bytes + words * WORD_BYTES, memory, 0])
+    }
+
+    pub(super) const fn of_steps(steps: usize) -> Self {
+        Self([0, 0, 0, 0, 0, steps])
+    }
+
+    pub(super) const fn steps(self) -> usize {
+        let [.., steps] = self.0;
+        steps
     }
 
     /// Returns an amount of the definitions of a virtual host.
     pub(super) const fn get(self, measure: Measure, vhost: &str) -> usize {
-        let [exchanges, queues, bindings, bytes, memory] = self.0;
+        let [exchanges, queues, bindings, bytes, memory, _] = self.0;
         match measure {
             Measure::Exchanges => exchanges,
             Measure::Queues => queues,

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::policy::Policies;
+use super::policy::{Compiled, Policies, Policy};
 use super::subscription::Subscription;
 use super::trie::{self, Bindings, Trie};
 use super::usage::{Accounts, Usage};
-use super::{Binding, Destination, Exchange, ExchangeKind, Map, Queue, VhostSettings};
+use super::{Binding, Creator, Destination, Exchange, ExchangeKind, Map, Queue, VhostSettings};
 use crate::selector::Selector;
 use crate::table::Table;
 
@@ -64,6 +64,33 @@ impl Vhost {
         self.queues.size()
     }
 
+    /// Returns the names that policies are compared with, and who has declared each.
+    pub(super) fn names(&self) -> impl Iterator<Item = (&str, &Creator)> {
+        let exchanges = self.sources().map(|it| (it.exchange.name.as_str(), &it.exchange.creator));
+        exchanges.chain(self.queues().map(|it| (it.name.as_str(), &it.creator)))
+    }
+
+    /// Sets or removes a policy. Returns the old and the new one, which tell what may have changed.
+    pub(super) fn replace_policy(
+        &mut self,
+        is_operator: bool,
+        name: &str,
+        policy: Option<&Policy>,
+    ) -> Vec<Arc<Compiled>> {
+        let [old, new] = self.policies.replace(is_operator, name, policy);
+        let mut accounts = std::mem::take(&mut self.accounts);
+        for (name, creator) in self.names() {
+            if let Some(old) = &old {
+                accounts.remove(creator, Usage::of_steps(old.steps_for(name)));
+            }
+            if let Some(new) = &new {
+                accounts.add(creator, Usage::of_steps(new.steps_for(name)));
+            }
+        }
+        self.accounts = accounts;
+        old.into_iter().chain(new).collect()
+    }
+
     pub(super) fn has_binding(&self, binding: &Binding) -> bool {
         self.source(&binding.source).is_some_and(|source| source.bindings.contains(binding))
     }
@@ -79,6 +106,7 @@ impl Vhost {
     pub(super) fn add_exchange(&mut self, exchange: Exchange) {
         if !self.sources.contains_key(&exchange.name) {
             self.accounts.add(&exchange.creator, Usage::of_exchange(&exchange));
+            self.accounts.add(&exchange.creator, self.policies.usage_of(&exchange.name));
             let (name, alternate) = (exchange.name.clone(), self.policies.alternate_of(&exchange));
             self.sources.insert_mut(name, Source { exchange: Arc::new(exchange), alternate, ..Source::default() });
         }
@@ -102,6 +130,8 @@ impl Vhost {
     pub(super) fn put_queue(&mut self, queue: &Arc<Queue>) {
         if let Some(old) = self.queues.get(&queue.name) {
             self.accounts.remove(&old.creator, Usage::of_queue(old));
+        } else {
+            self.accounts.add(&queue.creator, self.policies.usage_of(&queue.name));
         }
         self.accounts.add(&queue.creator, Usage::of_queue(queue));
         self.queues.insert_mut(queue.name.clone(), Arc::clone(queue));
@@ -133,6 +163,7 @@ impl Vhost {
                 Destination::Queue(name) => {
                     if let Some(queue) = self.queues.get(name) {
                         self.accounts.remove(&queue.creator, Usage::of_queue(queue));
+                        self.accounts.remove(&queue.creator, self.policies.usage_of(name));
                     }
                     self.queues.remove_mut(name);
                 }
@@ -148,6 +179,7 @@ impl Vhost {
             self.take_binding(binding);
         }
         self.accounts.remove(&exchange.creator, Usage::of_exchange(&exchange));
+        self.accounts.remove(&exchange.creator, self.policies.usage_of(name));
         self.sources.remove_mut(name);
     }
 
