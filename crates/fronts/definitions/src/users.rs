@@ -31,7 +31,7 @@ impl Fields {
             "sha512" => Mechanism::Sha512,
             other => {
                 return Err(ApiError::invalid(format!(
-                    "the hashing algorithm {other:?} is not supported; send the password"
+                    "the hashing algorithm {other:?} is not supported, only SHA-256 and SHA-512 are; send the password"
                 )));
             }
         };

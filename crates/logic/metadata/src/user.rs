@@ -74,14 +74,26 @@ impl User {
         self.tags().any(|tag| [ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT].contains(&tag))
     }
 
-    /// Returns what is wrong with a user's name, if anything. A colon separates name and password in HTTP.
-    pub fn invalid_name(name: &str) -> Option<&'static str> {
+    /// Returns what is wrong with a user's name, if anything. It may be the subject of a certificate.
+    pub fn invalid_login(name: &str) -> Option<&'static str> {
         match name {
             "" => Some("it is empty"),
             _ if name.len() > NAME_BYTES_MAX => Some("it is longer than 128 bytes"),
-            _ if name.contains([':', ',', '=']) => Some("it contains ':', ',' or '='"),
-            _ if name.chars().any(|c| c.is_control() || c.is_whitespace()) => Some("it contains a space"),
+            _ if name.contains(':') => Some("it contains ':', which ends the name in a login over HTTP"),
+            _ if name.trim() != name => Some("it begins or ends with a space"),
+            _ if name.contains(|it: char| it.is_control() || (it.is_whitespace() && it != ' ')) => {
+                Some("it contains a control character or an unusual space")
+            }
             _ => None,
+        }
+    }
+
+    /// Does the same for the name of a role, a token or an access key, which has to be one word in a list.
+    pub fn invalid_name(name: &str) -> Option<&'static str> {
+        match name {
+            _ if name.contains([':', ',', '=']) => Some("it contains ':', ',' or '='"),
+            _ if name.contains(' ') => Some("it contains a space"),
+            _ => Self::invalid_login(name),
         }
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn set(
 ) -> Result<Decision, CommandError> {
     context.require(image, FeatureLevel::THREE, "a user")?;
     let name = user.name.clone();
-    if let Some(reason) = User::invalid_name(&name) {
+    if let Some(reason) = User::invalid_login(&name) {
         return Err(CommandError::InvalidUser { name, reason });
     }
     match (mode, image.user(&name)) {

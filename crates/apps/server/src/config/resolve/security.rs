@@ -55,7 +55,7 @@ impl Check {
 
     pub(super) fn auth(&self, raw: raw::Auth) -> Result<AuthConfig, ConfigError> {
         if !raw.first_user.is_empty()
-            && let Some(reason) = User::invalid_name(&raw.first_user)
+            && let Some(reason) = User::invalid_login(&raw.first_user)
         {
             return Err(self.not_allowed("auth.first_user", format!("a valid user name: {reason}")));
         }
