@@ -12,6 +12,7 @@ mod settings;
 
 pub use highwater_metadata::Webhook;
 use highwater_metadata::{Command, CommandError};
+use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, TopicId};
 
@@ -28,10 +29,15 @@ impl Service {
         Ok(v1::DeleteWebhookResponse {})
     }
 
-    /// Lists the webhooks, sorted by name.
+    /// Lists the webhooks, sorted by name, each with only the server of its URL.
     pub(crate) fn list_webhooks(&self) -> v1::ListWebhooksResponse {
-        let webhooks = self.router.image().webhooks().map(|webhook| self.without_secrets(webhook)).collect();
+        let listed = |it: &Webhook| v1::Webhook { url: only_server(&it.url), ..self.without_secrets(it) };
+        let webhooks = self.router.image().webhooks().map(listed).collect();
         v1::ListWebhooksResponse { webhooks }
+    }
+
+    pub(crate) fn find_webhook(&self, name: &str) -> Option<v1::Webhook> {
+        self.router.image().webhook(name).map(|webhook| self.without_secrets(webhook))
     }
 
     /// Describes a webhook, and its queue group if all partitions report it.

@@ -156,7 +156,7 @@ impl Sqs {
                 Standing::Pending => "PendingConfirmation".to_owned(),
                 Standing::Left => "Deleted".to_owned(),
             };
-            self.service.sees(&subscription).then(|| self.described(&subscription, arn))
+            self.service.sees(&subscription).then(|| self.described(&subscription, arn, subscription.listed_endpoint()))
         })
     }
 
@@ -170,7 +170,8 @@ impl Sqs {
             ("ConfirmationWasAuthenticated", subscription.is_protected().to_string()),
             ("SubscriptionPrincipal", self.account.principal(Some(creator.0.as_deref().unwrap_or("anonymous")))),
         ];
-        let computed = self.described(&subscription, subscription_arn(&self.account, &subscription));
+        let url = subscription.binding.text(ENDPOINT).map(str::to_owned);
+        let computed = self.described(&subscription, subscription_arn(&self.account, &subscription), url);
         let mut stored = Holder::Subscription.shown(arguments, &[RAW, SCOPE]);
         stored.retain(|name, _| name != SCOPE || arguments.get(POLICY).is_some());
         if subscription.is_of_endpoint() {
@@ -218,11 +219,11 @@ impl Sqs {
             .map(drop)
     }
 
-    fn described(&self, subscription: &Subscription, arn: String) -> Description {
+    fn described(&self, subscription: &Subscription, arn: String, url: Option<String>) -> Description {
         let (binding, protocol) = (&subscription.binding, Protocol::of(subscription));
         let endpoint = match protocol {
             Protocol::Sqs => self.account.arn("sqs", binding.destination.name()),
-            Protocol::Http | Protocol::Https => binding.text(ENDPOINT).unwrap_or_default().to_owned(),
+            Protocol::Http | Protocol::Https => url.unwrap_or_default(),
         };
         [
             ("SubscriptionArn", arn),
