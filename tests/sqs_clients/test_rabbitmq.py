@@ -5,13 +5,14 @@ import hashlib
 import json
 import urllib.error
 import urllib.request
+from urllib.parse import quote
 
 import pika
 import pytest
 
-from nodes import SECONDS_MAX
+from nodes import SECONDS_MAX, until
 from sdk import unique
-from users import require_logins
+from users import AUDITED, require_logins
 
 
 @pytest.fixture(scope="module")
@@ -166,12 +167,32 @@ def test_no_user_has_the_name_that_stands_for_all(cluster):
     assert "secret" in cluster.command("acl list")
 
 
-def test_a_monitoring_user_sees_all_queues(cluster):
+def test_a_monitoring_user_sees_all_connections_and_closes_only_its_own(cluster):
     user = unique()
-    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": "monitoring"})
-    manage(cluster, "PUT", f"queues/%2F/{user}", {"durable": True})
-    assert "monitoring" in manage(cluster, "GET", "whoami", login=f"{user}:secret")[1]["tags"]
-    assert user in [it["name"] for it in manage(cluster, "GET", "definitions", login=f"{user}:secret")[1]["queues"]]
+    login = f"{user}:secret"
+    for name in (user, f"{user}-other"):
+        manage(cluster, "PUT", f"users/{name}", {"password": "secret", "tags": "monitoring"})
+    assert "monitoring" in manage(cluster, "GET", "whoami", login=login)[1]["tags"]
+    own = connect(cluster, login)
+    with connect(cluster, f"{user}-other:secret"):
+        names = {it["user"]: quote(it["name"]) for it in manage(cluster, "GET", "connections", login=login)[1]}
+        for owner, status in [(f"{user}-other", 401), (user, 204)]:
+            assert manage(cluster, "DELETE", f"connections/{names[owner]}", login=login)[0] == status
+    with pytest.raises(pika.exceptions.AMQPConnectionError):
+        own.sleep(SECONDS_MAX)
+
+
+def test_every_node_writes_the_audit_of_a_cluster_without_logins(start):
+    nodes = start(3, AUDITED)
+    for node in nodes.ids:
+        with connect(nodes, "guest:guest", node) as connection:
+            connection.channel().exchange_declare(f"through-{node}")
+
+    def is_recorded():
+        events = nodes.output("consume audit --exit-at-end")
+        return all(f"through-{node}" in events for node in nodes.ids)
+
+    until("the audit has the events of all nodes", is_recorded)
 
 
 def test_closing_connections_fails_while_a_node_does_not_answer(cluster):

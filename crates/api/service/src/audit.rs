@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use super::login::{Login, looks_like_token};
 use super::permissions::is_change;
 use super::{ApiError, ProduceCall, Result, Service};
-use crate::Budget;
+use crate::{Budget, shorten};
 
 /// The pause after a record, which bounds their rate to 200 a second and node.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -98,14 +98,6 @@ impl Audit {
     }
 }
 
-/// Cuts a text that is too long for a field, and says so in it.
-fn shorten(text: &mut String) {
-    if text.len() > FIELD_BYTES_MAX {
-        let kept: String = text.char_indices().take_while(|(at, _)| *at < FIELD_BYTES_MAX).map(|(_, c)| c).collect();
-        *text = format!("{kept}… ({} bytes)", text.len());
-    }
-}
-
 /// The permission for one operation. The audit records a change when it ends, and as unknown if it is dropped before.
 #[derive(Debug)]
 #[must_use = "the audit needs the outcome"]
@@ -166,7 +158,9 @@ impl Service {
     /// Queues an event within the share of the client's user, or of its address if it has none.
     fn send_to_audit(&self, mut event: Event) {
         let Some(sender) = &self.audit.0 else { return };
-        [&mut event.user, &mut event.resource, &mut event.about].into_iter().for_each(shorten);
+        for text in [&mut event.user, &mut event.resource, &mut event.about] {
+            shorten(text, FIELD_BYTES_MAX);
+        }
         let holder = self.holder().cloned().or_else(|| self.address().map(Holder::at));
         let place = self.budgets.share(Budget::AuditEvents, holder.as_ref()).try_acquire(1);
         if place.is_none_or(|place| sender.events.try_send((event, place)).is_err()) {

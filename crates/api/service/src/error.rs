@@ -56,15 +56,17 @@ pub(crate) enum Cause {
     Unreadable,
 }
 
-/// Leaves out the middle of a message that quotes a huge part of its request.
-pub(crate) fn shortened(message: String) -> String {
-    const END_BYTES: usize = 4 << 10;
-    if message.len() <= 3 * END_BYTES {
-        return message;
+/// The longest message. A longer one quotes a huge part of its request.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 12 << 10;
+
+/// Leaves out the middle of a long text, and says so in it. The end stays, because that of an error says what to do.
+pub fn shorten(text: &mut String, bytes_max: usize) {
+    if text.len() > bytes_max {
+        let start = text.floor_char_boundary(bytes_max / 2);
+        let end = text.ceil_char_boundary(text.len() - bytes_max / 2);
+        text.replace_range(start..end, &format!("… ({} bytes left out) …", end - start));
+        text.shrink_to_fit();
     }
-    let (start, _) = message.split_at(message.floor_char_boundary(END_BYTES));
-    let (_, end) = message.split_at(message.floor_char_boundary(message.len() - END_BYTES));
-    format!("{start}…{end}")
 }
 
 impl ApiError {
@@ -76,9 +78,11 @@ impl ApiError {
 
     /// Returns a failure without details.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        let mut message = message.into();
+        shorten(&mut message, MESSAGE_BYTES_MAX);
         Self {
             code,
-            message: shortened(message.into()),
+            message,
             valid: None,
             leader: None,
             leader_address: None,

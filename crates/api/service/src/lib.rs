@@ -79,7 +79,7 @@ pub use client::{
 };
 pub use connections::Registration;
 pub use coordinators::COORDINATORS;
-pub use error::{ApiError, Result};
+pub use error::{ApiError, Result, shorten};
 pub use fetch::{FetchSession, FetchedPartition, ReaderRack};
 pub use groups::classic::{
     Generation, GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds,

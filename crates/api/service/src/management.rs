@@ -2,6 +2,7 @@
 //!
 //! Never: decides whether a declaration is valid or allowed; `topology` does, as for a client of AMQP.
 
+mod admission;
 mod changes;
 mod connections;
 mod counts;
@@ -19,6 +20,7 @@ use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::named;
 use highwater_types::ErrorCode;
 
+pub use self::admission::{Demand, Intent, Reach, Tag};
 pub use self::changes::check_message;
 pub(crate) use self::definitions::ReadFile;
 pub use self::definitions::{Definitions, Rehearsal};

@@ -25,7 +25,7 @@ pub(crate) use self::needs::{Needs, is_change};
 pub use self::rules::RuleFilter;
 use crate::Service;
 use crate::audit::Grant;
-use crate::error::{ApiError, Cause, Result};
+use crate::error::{ApiError, Cause, MESSAGE_BYTES_MAX, Result, shorten};
 use crate::locked;
 use crate::login::{Login, Proof, withdrawn};
 
@@ -55,7 +55,12 @@ impl Service {
         self.check_about(action, access, &String::new)
     }
 
-    fn check_about(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) -> Result<()> {
+    pub(crate) fn check_about(
+        &self,
+        action: &'static str,
+        access: &Access<'_>,
+        about: &dyn Fn() -> String,
+    ) -> Result<()> {
         self.check_contact(action)?;
         let image = self.router.image();
         // A client may outlive its login, such as one that follows a topic for hours.
@@ -183,7 +188,8 @@ impl Service {
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
         let Access { operation, resource, is_prefix, .. } = access;
-        let name = crate::error::shortened(access.shown_name().to_owned());
+        let mut name = access.shown_name().to_owned();
+        shorten(&mut name, MESSAGE_BYTES_MAX / 2);
         let name = crate::management::printable(&name);
         let thing = match (resource, is_prefix) {
             (ResourceKind::Cluster, _) => "the cluster".to_owned(),

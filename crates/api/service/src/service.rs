@@ -304,6 +304,16 @@ impl Service {
         self.origin != Origin::Node
     }
 
+    /// Returns whether a node has sent the request. Where no login is needed, a client can claim that too.
+    pub(crate) fn is_of_cluster(&self) -> bool {
+        match self.login() {
+            Login::Node => true,
+            // The nodes of a cluster without logins have none either.
+            Login::Anonymous => !self.may_ask_others(),
+            Login::Local | Login::User { .. } => false,
+        }
+    }
+
     /// Returns whether the request names a span, and traces are on.
     pub(crate) fn has_span(&self) -> bool {
         self.request.span.is_some()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_proto::ERROR_METADATA_KEY;
-use highwater_service::ApiError;
+use highwater_service::{ApiError, shorten};
 use highwater_types::ErrorCode;
 use prost::Message;
 use tonic::metadata::MetadataValue;
@@ -62,18 +62,9 @@ fn grpc_code(code: ErrorCode) -> Code {
     }
 }
 
-/// Leaves out the middle of a long message, which repeats a name from the request. Its end says what to do.
-fn shorten(message: &mut String) {
-    if message.len() > MESSAGE_BYTES_MAX {
-        let start = message.floor_char_boundary(MESSAGE_BYTES_MAX / 2);
-        let end = message.ceil_char_boundary(message.len() - MESSAGE_BYTES_MAX / 2);
-        message.replace_range(start..end, &format!("… ({} bytes left out) …", end - start));
-    }
-}
-
 /// Converts an error to the status that ends a call, with the details in its metadata.
 pub(super) fn status_of(mut error: ApiError) -> Status {
-    shorten(&mut error.message);
+    shorten(&mut error.message, MESSAGE_BYTES_MAX);
     let details = error.to_message().encode_to_vec();
     let mut status = Status::new(grpc_code(error.code), error.message.clone());
     status.metadata_mut().insert_bin(ERROR_METADATA_KEY, MetadataValue::from_bytes(&Bytes::from(details)));

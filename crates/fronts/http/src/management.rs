@@ -5,6 +5,7 @@
 mod bindings;
 mod cluster;
 mod connections;
+mod demands;
 mod exchanges;
 mod health;
 mod limits;
@@ -43,7 +44,7 @@ pub(crate) fn answer(head: Parts, body: Body, stage: Stage) -> BoxFuture<'static
         let path: Result<Vec<_>, _> = path.map(|segment| percent_decode_str(segment).decode_utf8()).collect();
         let path = path.map_err(|_| Problem::invalid("the path is not percent-encoded UTF-8"))?;
         let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
-        let request = Request::read(&head, body, matches!(*path, ["definitions", ..] | [.., "publish"]), stage).await?;
+        let request = Request::read(&head, body, &path, stage).await?;
         let method = if head.method == "HEAD" { "GET" } else { head.method.as_str() };
         if let Some(answer) = route(&request, method, &path) {
             return answer.await;

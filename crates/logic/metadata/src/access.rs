@@ -13,7 +13,7 @@ use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
 
-pub use self::accounts::entry_rule;
+pub use self::accounts::{entry_rule, monitoring_rules};
 pub(crate) use self::names::prefix_in_default_vhost;
 use self::names::{OtherNames, concerns, covers};
 use crate::image::MetadataImage;
@@ -22,7 +22,7 @@ use crate::queue_names::{self, OF_CHANNEL, OF_EXCHANGE};
 /// The most rules of a cluster.
 pub const RULES_MAX: usize = 10_000;
 
-/// What a name among topics stands for. Rules look only at names, while RabbitMQ's permissions and tags also look at this.
+/// What the name of a resource stands for. Rules look only at names, while RabbitMQ's permissions and tags also look at this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Thing {
     /// The resource itself.
@@ -36,6 +36,10 @@ pub enum Thing {
     Vhost,
     /// The policies of a virtual host.
     Policies,
+    /// A queue or a topic from which a binding is removed. That needs the permission to write, but writes nothing.
+    Unbound,
+    /// The users, rules and definitions of the cluster.
+    Accounts,
 }
 
 /// Something that a client wants to do.
@@ -74,6 +78,11 @@ impl<'a> Access<'a> {
     /// Returns the access to the cluster as a whole.
     pub fn cluster(operation: Operation) -> Self {
         Self::new(operation, ResourceKind::Cluster, CLUSTER_NAME)
+    }
+
+    /// Returns what it takes to see the users, rules and definitions of the cluster.
+    pub fn accounts() -> Self {
+        Self { thing: Thing::Accounts, ..Self::cluster(Operation::Describe) }
     }
 
     /// Returns the access to a queue, an exchange or a channel; with an empty name, that to the virtual host.
@@ -167,7 +176,7 @@ impl MetadataImage {
             }
             if !is_allowed && !rule.is_denied && allows(rule.operation, access.operation) {
                 let is_covered = covers(rule, &access.name, access.is_prefix) || names.are_covered(rule, access);
-                is_allowed = is_covered && !(access.thing == Thing::Policies && self.stands_for_configure(rule));
+                is_allowed = is_covered && !self.falls_short(rule, access.thing);
             }
         }
         if is_allowed || access.resource != ResourceKind::Topic {
@@ -188,7 +197,7 @@ impl MetadataImage {
     }
 
     /// Returns the rules about a user at this address: by name, by role, and those about everybody.
-    fn rules_for(&self, user: &str, from: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
+    pub fn rules_for(&self, user: &str, from: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
         let roles = self.user(user).map_or(&[][..], |user| &user.roles);
         let roles = roles.iter().map(|role| format!("{ROLE_PREFIX}{role}"));
         let names = [user.to_owned(), ANY.to_owned()].into_iter().chain(roles);

@@ -87,7 +87,7 @@ pub(crate) fn known<'a>(vhost: &str, queue: &'a str) -> Cow<'a, str> {
 }
 
 /// Returns whether a name among topics has the form of one that differs from what users know.
-pub(crate) fn is_rewritten(name: &str) -> bool {
+pub fn is_rewritten(name: &str) -> bool {
     let has_hash = |text: &str| match text.as_bytes().split_last_chunk::<HASH_DIGITS>() {
         Some((start, hash)) => start.ends_with(b"-") && hash.iter().all(u8::is_ascii_hexdigit),
         None => false,

@@ -44,7 +44,7 @@ pub fn names_of(pattern: &str) -> Option<BTreeSet<Names>> {
 /// Returns an expression that matches exactly these names.
 pub fn pattern_of(all: &BTreeSet<Names>) -> String {
     let written = |names: &Names| {
-        let text = names.text.replace('.', r"\.");
+        let text = regex_syntax::escape(&names.text).replace(r"\-", "-");
         if names.is_prefix { format!("^{text}.*") } else { format!("^{text}$") }
     };
     match all.iter().any(|names| names.is_prefix && names.text.is_empty()) {

@@ -3,7 +3,7 @@
 //! Invariant: records reach the audit topic only as produce requests of nodes. Nodes also store messages for clients, along
 //! bindings and dead-letter targets that may be older than the audit, so those ways are closed where they end.
 
-use highwater_metadata::{Access, MetadataImage, QueueRetention, Topic};
+use highwater_metadata::{Access, MetadataImage, QueueRetention, Thing, Topic};
 use highwater_proto::v1;
 use highwater_types::Operation::{Alter, AlterConfigs, Create, Delete, Write};
 use highwater_types::{ErrorCode, ResourceKind, TopicName};
@@ -20,7 +20,7 @@ impl Service {
         }
         let operation = access.operation;
         match operation {
-            Write if !self.is_of_cluster() => Some(not_writable(topic)),
+            Write if access.thing != Thing::Unbound && *self.login() != Login::Node => Some(not_writable(topic)),
             Create | Delete | Alter | AlterConfigs if !self.may(&Access::cluster(Alter)) => {
                 let text = format!(
                     "topic '{topic}' holds the audit, so '{operation}' also needs the permission 'alter' for the cluster"
@@ -38,28 +38,14 @@ impl Service {
         access: &Access<'_>,
         about: &dyn Fn() -> String,
     ) -> Result<()> {
-        match self.tampering(access) {
-            // Removing a binding needs the permission to write to its destination, but writes nothing.
-            Some(refusal) if action != "unbind" => {
-                self.audit_refusal(action, access, about);
-                Err(refusal)
-            }
-            _ => Ok(()),
-        }
+        let Some(refusal) = self.tampering(access) else { return Ok(()) };
+        self.audit_refusal(action, access, about);
+        Err(refusal)
     }
 
     /// Refuses to put the messages of clients into a topic if it holds the audit.
     pub(crate) fn check_not_audit(&self, topic: &TopicName) -> Result<()> {
         if self.audit.topic() == Some(topic.as_str()) { Err(not_writable(topic.as_str())) } else { Ok(()) }
-    }
-
-    pub(crate) fn is_of_cluster(&self) -> bool {
-        match self.login() {
-            Login::Node => true,
-            // The nodes of a cluster without logins have none either.
-            Login::Anonymous => !self.may_ask_others(),
-            Login::Local | Login::User { .. } => false,
-        }
     }
 
     /// Returns a warning if the audit is in a topic that was made for something else, from which clients can remove records.

@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::{AccessRule, Operation, QuotaEntity};
+use highwater_types::{AccessRule, QuotaEntity};
 
 use super::Client;
 use crate::audit::Grant;
@@ -110,7 +110,7 @@ impl Client {
 
     /// Returns the mechanisms of each user, with the number of rounds of the hash.
     pub fn scram_credentials(&self) -> Result<Vec<(String, Mechanism, u32)>> {
-        self.0.check("scram_credentials", &Access::cluster(Operation::Describe))?;
+        self.0.check("scram_credentials", &Access::accounts())?;
         Ok(self.0.scram_credentials())
     }
 

@@ -3,13 +3,15 @@
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::Operation::{Alter, Describe};
+use highwater_routing::limit::Limits;
+use highwater_types::Operation::Alter;
 use highwater_types::{FeatureLevel, NodeId};
 
 use super::Client;
 use crate::Result;
 use crate::management::{
-    Definitions, LimitChange, Permission, ReadFile, Scope, TaggedUser, UserChange, about_permission, about_scope,
+    Definitions, Demand, LimitChange, Permission, Reach, ReadFile, Scope, TaggedUser, UserChange, about_permission,
+    about_scope,
 };
 use crate::topology::VirtualHost;
 
@@ -55,7 +57,7 @@ impl Client {
     }
 
     pub fn tagged_users(&self) -> Result<Vec<TaggedUser>> {
-        self.0.check("list_users", &Access::cluster(Describe)).map(|()| self.0.tagged_users())
+        self.0.check("list_users", &Access::accounts()).map(|()| self.0.tagged_users())
     }
 
     /// Creates or changes a user, and returns whether it is new.
@@ -70,7 +72,7 @@ impl Client {
 
     /// Returns the permissions and topic permissions of all users.
     pub fn permissions(&self) -> Result<Vec<Permission>> {
-        self.0.check("list_rules", &Access::cluster(Describe)).map(|()| self.0.permissions())
+        self.0.check("list_rules", &Access::accounts()).map(|()| self.0.permissions())
     }
 
     /// Replaces a permission, and returns whether there was none.
@@ -86,9 +88,36 @@ impl Client {
         self.altering("set_limit", change.about(), self.0.change_account(change.into()))
     }
 
-    /// Checks that the client may use the management API at all.
-    pub fn check_manager(&self) -> Result<()> {
-        self.0.check_manager()
+    /// Returns the users that have limits, if the client has a tag for the management API or may see users.
+    pub fn user_limits(&self) -> Vec<(String, Limits)> {
+        if !self.0.is_manager() && !self.0.may(&Access::accounts()) {
+            return Vec::new();
+        }
+        let limited = self.0.tagged_users().into_iter().filter(|user| !user.limits.is_empty());
+        limited.map(|user| (user.name, user.limits)).collect()
+    }
+
+    /// Does the same as [`Client::close_client`], but a user with a tag for the management API may close its own.
+    pub fn close_managed_client(
+        &self,
+        request: v1::CloseClientRequest,
+    ) -> BoxFuture<'_, Result<v1::CloseClientResponse>> {
+        Box::pin(async move {
+            let alter = Access::cluster(Alter);
+            if self.0.is_manager() && !self.0.may(&alter) {
+                let listed = self.list_clients(v1::ListClientsRequest::default()).await?.connections;
+                if listed.iter().any(|it| it.id == request.id && it.user.as_deref() == self.user()) {
+                    let grant = self.0.grant("close_client", &[alter], &|| format!("connection:{}", request.id));
+                    return grant.end(self.0.close_client(request).await);
+                }
+            }
+            self.close_client(request).await
+        })
+    }
+
+    /// Checks that the client may use a route of the management API, before the body of its request is read.
+    pub fn check_manager(&self, demand: &Demand<'_>, path: &str) -> Result<Reach> {
+        self.0.check_manager(demand, path)
     }
 
     /// Does work that needs the permission to alter the cluster.

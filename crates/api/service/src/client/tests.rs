@@ -35,7 +35,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 29] = [
+const FOR_EVERYBODY: [&str; 30] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -64,6 +64,7 @@ const FOR_EVERYBODY: [&str; 29] = [
     "summary_of_counts",
     "summary_with_delays",
     "topic_views",
+    "user_limits",
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
@@ -196,7 +197,10 @@ const TOPICS: [Row; 21] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 39] = rows! { id;
+const CLUSTER: [Row; 42] = rows! { id;
+    user_limits() sync;
+    close_managed_client(Default::default());
+    find_webhook("hook") sync;
     has_policies() sync;
     tagged_users() sync;
     put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });

@@ -1,7 +1,8 @@
 //! The secret with which nodes log in at each other, and sign the sessions of the console.
 //!
 //! The first user of a cluster brings one. Users of an identity provider or of certificates are never created, so a node
-//! that accepts them asks for one itself.
+//! that accepts them asks for one itself. So does a node with an audit, which has to tell nodes from clients
+//! without a login.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ pub(crate) fn new_node_secret() -> Bytes {
 impl Service {
     /// Resolves when the nodes have a secret, or need none yet.
     pub(crate) async fn ensure_node_secret(&self) {
-        while self.has_external_users() && self.router.image().node_secret().is_empty() {
+        let is_needed = self.has_external_users() || self.audit.topic().is_some();
+        while is_needed && self.router.image().node_secret().is_empty() {
             // An older controller cannot read the command.
             self.router.until(|image| image.feature_level() >= FeatureLevel::SEVEN).await;
             if let Err(error) = self.controller.submit(Command::EnsureNodeSecret { secret: new_node_secret() }).await {

@@ -4,9 +4,10 @@
 //! Nothing is stored beside the rules. They are recognized by their form, so other rules of the user are neither shown nor
 //! changed: a prefix within the virtual host, or a name that is allowed both as a queue and as an exchange.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
-use highwater_metadata::access::entry_rule;
+use highwater_metadata::access::{entry_rule, monitoring_rules};
 use highwater_metadata::queue_names::{self, DEFAULT_EXCHANGE, OF_EXCHANGE};
 use highwater_metadata::{MetadataImage, Permission, Scope, User};
 use highwater_routing::name_pattern::{Names, names_of, pattern_of};
@@ -63,13 +64,35 @@ fn in_rules(vhost: &str, Names { text, is_prefix }: &Names, operations: &[Operat
     }
 }
 
+/// The names of queues and exchanges, by the changed names that they have in rules.
+type KnownNames<'a> = BTreeMap<String, &'a str>;
+
+/// A changed name ends with a hash, so only the thing that has it can tell what it stands for.
+pub(super) fn known_names(image: &MetadataImage) -> KnownNames<'_> {
+    let of_exchanges = image.rules().iter().filter_map(|rule| rule.name.strip_suffix(OF_EXCHANGE));
+    let changed: BTreeSet<&str> = of_exchanges.filter(|name| queue_names::is_rewritten(name)).collect();
+    let mut known = KnownNames::new();
+    if changed.is_empty() {
+        return known;
+    }
+    let topology = image.topology();
+    for vhost in topology.vhosts() {
+        let names = topology.queues_in(vhost).map(|it| &it.name).chain(topology.exchanges(vhost).map(|it| &it.name));
+        let pairs = names.map(|name| (queue_names::of_queue(vhost, name), name.as_str()));
+        known.extend(pairs.filter(|(in_rule, _)| changed.contains(in_rule.as_str())));
+    }
+    known
+}
+
 /// Returns what some rules of a user amount to.
-fn read_back(scope: &Scope, all: &BTreeSet<AccessRule>) -> Option<Stored> {
+fn read_back(scope: &Scope, all: &BTreeSet<AccessRule>, known: &KnownNames<'_>) -> Option<Stored> {
     let mut rules = BTreeSet::from([all.get(&entry(scope))?.clone()]);
     let [configure, write, read] = OPERATIONS.map(|operations| {
         let mut names = BTreeSet::new();
         for rule in all.iter().filter(|rule| operations.contains(&rule.operation)) {
             if let Some(text) = name_within(&scope.vhost, rule, all) {
+                let original = if rule.is_prefix { None } else { known.get(rule.name.trim_end_matches(OF_EXCHANGE)) };
+                let text = original.copied().unwrap_or(text);
                 rules.insert(rule.clone());
                 names.insert(Names { text: text.to_owned(), is_prefix: rule.is_prefix });
             }
@@ -99,24 +122,26 @@ fn candidates(image: &MetadataImage, user: &str) -> BTreeSet<AccessRule> {
 }
 
 pub(super) fn stored_in(image: &MetadataImage, scope: &Scope) -> Option<Stored> {
-    if scope.exchange.is_some() { None } else { read_back(scope, &candidates(image, &scope.user)) }
+    if scope.exchange.is_some() { None } else { read_back(scope, &candidates(image, &scope.user), &KnownNames::new()) }
 }
 
-pub(super) fn stored_of(image: &MetadataImage, user: &str) -> Vec<Stored> {
+pub(super) fn stored_of(image: &MetadataImage, user: &str, known: &KnownNames<'_>) -> Vec<Stored> {
     let all = candidates(image, user);
     if all.is_empty() {
         return Vec::new();
     }
     let scope = |vhost: &str| Scope { user: user.to_owned(), vhost: vhost.to_owned(), exchange: None };
-    image.topology().vhosts().filter_map(|vhost| read_back(&scope(vhost), &all)).collect()
+    image.topology().vhosts().filter_map(|vhost| read_back(&scope(vhost), &all, known)).collect()
 }
 
-/// Returns whether a user has permissions in either form, and neither a role nor another rule that allows something.
-pub(super) fn has_only_permissions(image: &MetadataImage, user: &User) -> bool {
-    let stored: BTreeSet<_> = stored_of(image, &user.name).into_iter().flat_map(|it| it.rules).collect();
-    (!stored.is_empty() || image.permissions().has_user(&user.name))
-        && user.roles.len() == user.tags().count()
-        && image.rules_of(user.name.clone()).all(|rule| rule.is_denied || stored.contains(rule))
+/// Returns whether a user has tags or permissions, and no other rule allows it anything at this address.
+pub(super) fn has_only_account(image: &MetadataImage, user: &User, from: Option<IpAddr>) -> bool {
+    let stored = stored_of(image, &user.name, &KnownNames::new());
+    if stored.is_empty() && !image.permissions().has_user(&user.name) && !user.is_manager() {
+        return false;
+    }
+    let of_account: BTreeSet<_> = stored.into_iter().flat_map(|it| it.rules).chain(monitoring_rules()).collect();
+    image.rules_for(&user.name, from).all(|rule| rule.is_denied || of_account.contains(rule))
 }
 
 #[cfg(test)]
@@ -141,7 +166,10 @@ mod tests {
             );
             for expected in [default, shop] {
                 let rules = rules_for(&expected).unwrap();
-                assert_eq!(read_back(&expected.scope, &all), Some(Stored { permission: expected, rules }));
+                assert_eq!(
+                    read_back(&expected.scope, &all, &KnownNames::new()),
+                    Some(Stored { permission: expected, rules })
+                );
             }
         }
     }

@@ -1,13 +1,13 @@
-//! RabbitMQ's permissions and limits, as operators manage them, and who may use the management API.
+//! RabbitMQ's permissions and limits, as operators manage them.
 
 use std::collections::BTreeMap;
 
-use highwater_metadata::{Access, AccountCommand, Command, Permission, Scope};
+use highwater_metadata::{AccountCommand, Command, Permission, Scope};
 use highwater_proto::v1;
 use highwater_routing::limit::{Limit, Limited};
-use highwater_types::{ErrorCode, FeatureLevel, Operation};
+use highwater_types::FeatureLevel;
 
-use super::permission_rules::{has_only_permissions, rules_for, stored_in, stored_of};
+use super::permission_rules::{known_names, rules_for, stored_in, stored_of};
 use super::users::{check_not_any, no_user};
 use super::{printable, unknown};
 use crate::{ApiError, Result, Service};
@@ -48,7 +48,8 @@ impl Service {
     /// Returns the permissions and topic permissions of all users, sorted by user.
     pub(crate) fn permissions(&self) -> Vec<Permission> {
         let image = self.router.image();
-        let as_rules = image.users().flat_map(|user| stored_of(&image, &user.name)).map(|it| it.permission);
+        let known = known_names(&image);
+        let as_rules = image.users().flat_map(|user| stored_of(&image, &user.name, &known)).map(|it| it.permission);
         let all = as_rules.chain(image.permissions().iter().cloned());
         BTreeMap::from_iter(all.map(|it| (it.scope.clone(), it))).into_values().collect()
     }
@@ -117,18 +118,5 @@ impl Service {
         self.controller.submit(Command::Account(command)).await?;
         self.controller.until_applied_everywhere().await;
         Ok(())
-    }
-
-    /// Refuses a user without a tag whose rights are all permissions. For other users, the rules decide each request.
-    pub(crate) fn check_manager(&self) -> Result<()> {
-        let image = self.router.image();
-        let Some(user) = self.login().name().and_then(|name| image.user(name)) else { return Ok(()) };
-        let describe = Access::cluster(Operation::Describe);
-        if user.is_manager() || self.may(&describe) || !has_only_permissions(&image, user) {
-            return Ok(());
-        }
-        self.audit_refusal("management_api", &describe, &String::new);
-        let text = format!("Not management user: give the user '{}' the tag 'management'", user.name);
-        Err(ApiError::new(ErrorCode::PermissionDenied, text))
     }
 }

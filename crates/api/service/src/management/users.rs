@@ -1,11 +1,12 @@
 //! Users as RabbitMQ's tools manage them. The tag `administrator` makes an administrator, and every other tag is a role.
 
+use highwater_metadata::access::monitoring_rules;
 use highwater_metadata::user::{ADMINISTRATOR, MONITORING};
 use highwater_metadata::{Command, ROLES_MAX, SetUserMode, User};
 use highwater_routing::extensions::USER_TAG_PREFIX;
 use highwater_routing::limit::Limits;
-use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
-use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
+use highwater_types::FeatureLevel;
+use highwater_types::access::ANY;
 
 use super::{printable, unknown};
 use crate::login::Password;
@@ -107,10 +108,7 @@ impl Service {
             (Some(user), password) => self.update_user(user, password, is_admin).await?,
         }
         if tags.iter().any(|tag| tag == MONITORING) {
-            let role = format!("{ROLE_PREFIX}{USER_TAG_PREFIX}{MONITORING}");
-            let seen = [(ResourceKind::Cluster, CLUSTER_NAME), (ResourceKind::Topic, ANY)];
-            self.add_rules(seen.map(|(kind, name)| AccessRule::allow(&role, Operation::Describe, kind, name)).into())
-                .await?;
+            self.add_rules(monitoring_rules().into()).await?;
         }
         if roles != known.as_ref().map_or(&[][..], |user| &user.roles) {
             self.controller.submit(Command::SetRoles { name, roles }).await?;

@@ -169,16 +169,16 @@ needs! {
     SetPasswordRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
     SetRolesRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
     DeleteUserRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
-    ListUsersRequest(_) => [Access::cluster(Describe)];
+    ListUsersRequest(_) => [Access::accounts()];
     AddRulesRequest(_) about(it) rules::shown(&it.rules) => [Access::cluster(Alter)];
     RemoveRulesRequest(_) about(it) rules::shown(&it.rules) => [Access::cluster(Alter)];
-    ListRulesRequest(_) => [Access::cluster(Describe)];
+    ListRulesRequest(_) => [Access::accounts()];
     CreateTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     DeleteTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
-    ListTokensRequest(_) => [Access::cluster(Describe)];
+    ListTokensRequest(_) => [Access::accounts()];
     CreateAccessKeyRequest(_) about(it) format!("access-key:{} user:{}", it.name, it.user) => [Access::cluster(Alter)];
     DeleteAccessKeyRequest(_) about(it) format!("access-key:{}", it.name) => [Access::cluster(Alter)];
-    ListAccessKeysRequest(_) => [Access::cluster(Describe)];
+    ListAccessKeysRequest(_) => [Access::accounts()];
 
     SetWebhookRequest(it) about(it) format!("webhook:{}", it.name) => [
         Access::cluster(Alter),
@@ -196,7 +196,7 @@ needs! {
     AlterQuotaRequest(_) about(it) quota_of(it) => [Access::cluster(AlterConfigs)];
     ListQuotasRequest(_) => [Access::cluster(DescribeConfigs)];
 
-    ExportDefinitionsRequest(_) => [Access::cluster(Describe)];
+    ExportDefinitionsRequest(_) => [Access::accounts()];
     ImportDefinitionsRequest(_) [validate_only] => [Access::cluster(Alter)];
     // A `VirtualHost` checks and audits the following, as it does for AMQP.
     ListVirtualHostsRequest(_) => [];

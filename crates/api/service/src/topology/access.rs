@@ -18,6 +18,7 @@ use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Desc
 use highwater_types::{ErrorCode, TopicName};
 
 use super::{Result, VirtualHost};
+use crate::management::Intent;
 
 /// A permission, with the thing that the client has named.
 pub(super) struct Need<'a> {
@@ -82,6 +83,32 @@ impl VirtualHost {
         Err(Misuse::DeniedKey { operation, key, vhost: &self.name, exchange, user }.into())
     }
 
+    /// Checks what a request needs whatever its body says. The operation itself checks the rest.
+    pub(crate) fn check_intent(&self, intent: &Intent<'_>) -> Result<()> {
+        let image = self.service.router.image();
+        let has_use = |user| image.has_use_for_topics(user, self.service.address());
+        match intent {
+            Intent::SetPolicy(name) => self.check("set_policy", Some(self.of_policies(name))),
+            Intent::DeclareQueue(name) => {
+                let exists = image.topology().queue(&self.name, name).is_some();
+                self.check("declare_queue", self.of_declaration(exists, |it| self.of_queue(it, name)))
+            }
+            Intent::DeclareExchange(name) => {
+                let exists = image.topology().exchange(&self.name, name).is_some();
+                self.check("declare_exchange", self.of_declaration(exists, |it| self.of_exchange(it, name)))
+            }
+            Intent::Bind(source, destination) => {
+                let arguments = Table::default();
+                let needs = self.of_binding(&image, (source, destination), Some(&arguments));
+                needs.into_iter().try_for_each(|need| self.check("bind", need))
+            }
+            // Only the body names the queue, and whoever has some right may reply to a generated name.
+            Intent::Publish("") if self.service.login().name().is_none_or(has_use) => Ok(()),
+            Intent::Publish(exchange) => self.check("publish", self.of_forwarding(exchange, None)),
+            Intent::Get(queue) => self.check("get", self.of_queue(Read, queue)),
+        }
+    }
+
     /// Checks that the client may consume its direct replies, which have this name.
     pub(crate) fn check_replies(&self, name: &str) -> Result<()> {
         self.check("consume", self.of_queue(Read, name))
@@ -114,12 +141,19 @@ impl VirtualHost {
         })
     }
 
-    /// Returns what a change needs. A declaration of something that exists changes nothing, so seeing that is enough.
+    /// A declaration of something that exists changes nothing, so seeing that is enough.
+    fn of_declaration<'a>(&self, exists: bool, need: impl Fn(Operation) -> Option<Need<'a>>) -> Option<Need<'a>> {
+        need(if exists && self.may(need(Describe)) { Describe } else { Create })
+    }
+
+    /// Returns what it takes to change the policy with this name, as any other.
+    fn of_policies<'a>(&self, name: &'a str) -> Need<'a> {
+        Need { name, kind: "policy", ..self.of_whole(AlterConfigs, Thing::Policies) }
+    }
+
+    /// Returns what a change needs.
     pub(super) fn needs<'a>(&self, image: &'a MetadataImage, request: &'a Request) -> Vec<Need<'a>> {
         let topology = image.topology();
-        let to_declare = |need: &dyn Fn(Operation) -> Option<Need<'a>>| {
-            need(if self.may(need(Describe)) { Describe } else { Create })
-        };
         let needs = match request {
             Request::CreateVhost(name)
             | Request::DeleteVhost(name)
@@ -130,19 +164,21 @@ impl VirtualHost {
             }
             Request::SetPolicy { policy, .. } => self.of_policy(policy),
             Request::DeletePolicy { name, .. } => {
-                vec![Some(Need { name, kind: "policy", ..self.of_whole(AlterConfigs, Thing::Policies) })]
+                vec![Some(self.of_policies(name))]
             }
             Request::DeclareExchange { exchange, .. } => {
                 let need = |operation| self.of_exchange(operation, &exchange.name);
                 match exchange.alternate() {
-                    _ if topology.exchange(&self.name, &exchange.name).is_some() => vec![to_declare(&need)],
+                    _ if topology.exchange(&self.name, &exchange.name).is_some() => {
+                        vec![self.of_declaration(true, need)]
+                    }
                     Some(alternate) => vec![need(Create), need(Read), self.of_forwarding(alternate, None)],
                     None => vec![need(Create)],
                 }
             }
             Request::DeleteExchange { name, .. } => vec![self.of_exchange(Delete, name)],
             Request::DeclareQueue { queue, .. } if topology.queue(&self.name, &queue.name).is_some() => {
-                vec![to_declare(&|operation| self.of_queue(operation, &queue.name))]
+                vec![self.of_declaration(true, |operation| self.of_queue(operation, &queue.name))]
             }
             Request::DeclareQueue { queue, .. } => return self.of_new_queue(image, queue),
             Request::DeleteQueues { ids } => {
@@ -160,7 +196,7 @@ impl VirtualHost {
         needs.into_iter().flatten().collect()
     }
 
-    /// The subscription of an HTTP endpoint is a webhook. `arguments` are those that are set.
+    /// The subscription of an HTTP endpoint is a webhook. `arguments` are those that are set, and `None` unbinds.
     fn of_binding<'a>(
         &self,
         image: &MetadataImage,
@@ -168,12 +204,18 @@ impl VirtualHost {
         arguments: Option<&'a Table>,
     ) -> Vec<Option<Need<'a>>> {
         let is_subscription = *self.name == *SNS_VHOST && image.topology().sns_topic(exchange).is_some();
-        let end = match destination.name() {
+        let mut end = match destination.name() {
             name if is_subscription && image.is_for_endpoint(name) => {
                 Some(Need { access: Access::cluster(Alter), kind: "webhook", name })
             }
             _ => self.of_destination(Write, destination),
         };
+        if let Some(need) = &mut end
+            && arguments.is_none()
+            && need.access.thing != Thing::Exchange
+        {
+            need.access.thing = Thing::Unbound;
+        }
         let dead_letters = arguments.filter(|_| is_subscription).and_then(|it| it.get(DEAD_LETTER_QUEUE)?.as_str());
         vec![end, self.of_exchange(Read, exchange), dead_letters.map(|it| Need::of_topic(Write, it))]
     }

@@ -1,7 +1,8 @@
 //! The audit tells changes apart, keeps no secrets, cannot be forged, and goes on after events that it cannot store.
 
 use highwater_client::{AccessRule, Admin, Client, NewTopic, Operation, ResourceKind};
-use highwater_proto::v1;
+use highwater_proto::v1::produce_service_client::ProduceServiceClient;
+use highwater_proto::{PROXIED_METADATA_KEY, v1};
 use highwater_server::Server;
 use highwater_tests::http::Http;
 use highwater_tests::wait::until;
@@ -88,7 +89,7 @@ async fn no_event_holds_back_the_others_and_a_failure_is_reported() {
     ask(&fixture, "no-rule", "ProduceService/Produce", refused()).await;
     let events = events_until_created(&fixture, "first").await;
     let resource = events[events.len() - 2]["resource"].as_str().unwrap();
-    assert!(resource.ends_with("xä… (4295 bytes)"), "{} bytes", resource.len());
+    assert!(resource.contains("x… (199 bytes left out) …x"), "{} bytes", resource.len());
 
     let set = [("max.message.bytes".to_owned(), "1024".to_owned())].into_iter().collect();
     let small = v1::AlterTopicRequest { name: "audit".to_owned(), set, ..Default::default() };
@@ -150,4 +151,13 @@ async fn a_queue_that_is_older_than_the_audit_brings_no_messages_and_is_reported
     assert!(format!("{:?}", admin.cluster_health().await.unwrap()).contains("'audit' belongs to a queue"));
     http.send("DELETE", &format!("{BINDINGS}/~"), "").await.is(204);
     assert!(http.post(BINDINGS, "{}").await.text.contains("only the cluster writes"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_without_a_login_cannot_write_the_audit_by_claiming_to_be_a_node() {
+    let fixture = Fixture::with(&[("auth.audit_topic", "audit")]).await;
+    let mut request = tonic::Request::new(v1::ProduceRequest { topic: "audit".to_owned(), ..Default::default() });
+    request.metadata_mut().insert(PROXIED_METADATA_KEY, 1.into());
+    let refusal = ProduceServiceClient::new(fixture.channel.clone()).produce(request).await.unwrap_err();
+    assert!(refusal.message().contains("only the cluster writes"), "{refusal}");
 }

@@ -216,3 +216,92 @@ async fn strangers_and_other_sites_see_and_change_nothing() {
         .unwrap();
     assert_eq!(stranger.get("/api/queues/%2F/mail").await.is(200)["messages"], 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_permission_is_checked_before_the_body_is_parsed() {
+    let fixture = Fixture::new().await;
+    users::create(fixture.server.address()).await;
+    let put = "users/a permissions/%2F/a topic-permissions/%2F/a user-limits/a/b vhost-limits/%2F/b vhosts/a \
+               policies/%2F/a operator-policies/%2F/a queues/%2F/a exchanges/%2F/a";
+    let post = "definitions exchanges/%2F/amq.default/publish exchanges/%2F/amq.topic/publish queues/%2F/a/get \
+                bindings/%2F/e/a/q/b bindings/%2F/e/a/e/b";
+    for (method, paths) in [("PUT", put), ("POST", post)] {
+        for path in paths.split(' ') {
+            for (user, status) in [("no-rule", 401), ("admin", 400)] {
+                let answer = fixture.http().as_user(user).send(method, &format!("/api/{path}"), "{").await;
+                assert_eq!(answer.status, status, "{user} at {path}: {}", answer.text);
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tags_decide_about_each_route_unless_the_user_has_rules() {
+    const TAGS: [&str; 3] = ["management", "policymaker", "monitoring"];
+    let fixture = Fixture::new().await;
+    let rules = users::create(fixture.server.address()).await;
+    let admin = fixture.http().as_user("admin");
+    admin.post(DEFINITIONS, definitions()).await.is(200);
+    admin.put("/api/queues/%2F/other", json!({"durable": true})).await.is(201);
+    for tag in TAGS {
+        admin.put(&format!("/api/users/{tag}"), json!({"password": tag, "tags": tag})).await.is(201);
+        let nothing = json!({"configure": "", "write": "", "read": ""});
+        admin.put(&format!("/api/permissions/shop/{tag}"), nothing).await.is(201);
+    }
+    let users = TAGS.map(|tag| fixture.http().as_user(tag));
+    for (paths, statuses) in [
+        ("overview connections user-limits policies/shop operator-policies queues/shop/mail", [200, 200, 200]),
+        ("policies/shop/ttl parameters global-parameters", [401, 200, 401]),
+        ("nodes vhost-limits/%2F", [401, 401, 200]),
+        ("users permissions topic-permissions definitions/shop vhosts/shop operator-policies/shop/a", [401, 401, 401]),
+        ("queues/%2F exchanges/%2F vhosts/%2F/connections aliveness-test/%2F", [401, 401, 401]),
+    ] {
+        for path in paths.split(' ') {
+            for (user, status) in users.iter().zip(statuses) {
+                assert_eq!(user.get(&format!("/api/{path}")).await.status, status, "{path}");
+            }
+        }
+    }
+    let [manager, _, monitor] = &users;
+    assert_eq!(each(&manager.get("/api/vhosts").await.is(200), "name"), json!(["shop"]));
+    assert_eq!(each(&monitor.get("/api/vhosts").await.is(200), "name"), json!(["/", "shop"]));
+    assert_eq!(each(&monitor.get("/api/queues").await.is(200), "name"), json!(["mail"]));
+    assert_eq!(monitor.get("/console/users").await.status, 403);
+
+    let seeing = AccessRule::allow("monitoring", Operation::Describe, ResourceKind::Cluster, "kafka-cluster");
+    rules.add_rules(vec![seeing]).await.unwrap();
+    for path in ["/api/users", DEFINITIONS, "/api/queues/%2F/other"] {
+        monitor.get(path).await.is(200);
+    }
+    fixture.http().as_user("no-rule").get("/api/nodes").await.is(200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_takes_the_subject_of_a_certificate_as_a_name_and_says_why_it_leaves_users_out() {
+    const SUBJECT: &str = "CN=Ann Lee,O=shop";
+    let fixture = Fixture::new().await;
+    let users = json!([
+        {"name": SUBJECT, "password": SUBJECT, "tags": "administrator"},
+        {"name": "role:a", "password": "a"},
+        {"name": "old", "password_hash": "AAAA", "hashing_algorithm": "rabbit_password_hashing_md5"},
+    ]);
+    let answer = fixture.http().post(DEFINITIONS, json!({"users": users})).await;
+    assert!(answer.text.contains("login over HTTP") && answer.text.contains("only SHA-256"), "{}", answer.text);
+    assert_eq!(each(&fixture.http().as_user(SUBJECT).get("/api/users").await.is(200), "name"), json!([SUBJECT]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_permission_of_an_earlier_release_is_read_back_with_the_name_of_its_queue() {
+    const QUEUE: &str = "/api/queues/%2F/a:b%2Bc";
+    let fixture = Fixture::new().await;
+    let rules = users::create(fixture.server.address()).await;
+    let admin = fixture.http().as_user("admin");
+    admin.put(QUEUE, json!({"durable": true})).await.is(201);
+    let queue = admin.get(QUEUE).await.is(200);
+    let topic = queue["topic"].as_str().unwrap();
+    let exchange = format!("{topic}:exchange");
+    let stored = [(Operation::Describe, "amq.."), (Operation::Read, topic), (Operation::Read, exchange.as_str())];
+    let stored = stored.map(|(operation, name)| AccessRule::allow("no-rule", operation, ResourceKind::Topic, name));
+    rules.add_rules(stored.to_vec()).await.unwrap();
+    assert_eq!(admin.get("/api/permissions/%2F/no-rule").await.is(200)["read"], r"^a:b\+c$");
+}

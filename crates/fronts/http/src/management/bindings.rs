@@ -45,7 +45,7 @@ async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::Binding
         ..Ends::new(&queue.vhost, "", true, &queue.name).0
     });
     let listed = request.client.list_bindings(v1::ListBindingsRequest { vhost }).await?.bindings;
-    Ok(implicit.chain(listed).filter(|binding| binding.destination_kind != "topic").collect())
+    Ok(implicit.chain(listed).filter(|it| it.destination_kind != "topic" && request.reach.has(&it.vhost)).collect())
 }
 
 async fn some(request: &Request, vhost: &str, is_wanted: &(dyn Fn(&v1::Binding) -> bool + Sync)) -> Result<Response> {

@@ -11,7 +11,7 @@ use highwater_service::management::unknown;
 use highwater_types::NodeId;
 use serde_json::{Value, json};
 
-use super::{Request, connections, done, merged, node_name, queues};
+use super::{Request, connections, done, exchanges, merged, node_name, queues};
 use crate::problem::Result;
 
 /// The feature flags of RabbitMQ that stand for something that clients find here. They cannot be switched off.
@@ -64,7 +64,7 @@ fn of_product(request: &Request) -> Value {
 pub(super) async fn overview(request: &Request) -> Result<Response> {
     let (client, mut queues) = (&request.client, queues::all(request, None).await?);
     client.count_named_queues(&mut queues).await?;
-    let exchanges = client.list_exchanges(v1::ListExchangesRequest::default()).await?.exchanges;
+    let exchanges = exchanges::all(request, None).await?;
     let connections = connections::all(request, None, false).await?;
     let counts = || queues.iter().filter_map(|queue| queue.counts);
     let (ready, unacked): (u64, u64) = (counts().map(|it| it.ready).sum(), counts().map(|it| it.unacked).sum());

@@ -110,7 +110,9 @@ pub(super) async fn close(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn close_of(request: &Request, user: &str) -> Result<Response> {
-    request.client.check_close_clients()?;
+    if request.client.user() != Some(user) {
+        request.client.check_close_clients()?;
+    }
     let mut all = request.client.list_connections(v1::ListConnectionsRequest::default()).await?;
     all.connections.retain(|connection| user_of(connection) == user);
     let closed = close_all(request, &all.connections).await?;
@@ -123,7 +125,7 @@ async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Res
         if client.protocol == "amqp"
             && connections.iter().any(|it| (it.node, &it.address) == (client.node, &client.address))
         {
-            match request.client.close_client(v1::CloseClientRequest { id: client.id }).await {
+            match request.client.close_managed_client(v1::CloseClientRequest { id: client.id }).await {
                 // It has ended meanwhile.
                 Err(error) if error.code == ErrorCode::UnknownResource => {}
                 closed => closed.map(drop)?,

@@ -20,9 +20,14 @@ fn shown(request: &Request, exchange: &v1::Exchange) -> Value {
     merged([exchange_json(exchange)].into_iter().chain(policy.map(|policy| json!({"policy": policy.name}))))
 }
 
+pub(super) async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::Exchange>> {
+    let mut listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?.exchanges;
+    listed.retain(|it| request.reach.has(&it.vhost));
+    Ok(listed)
+}
+
 pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
-    let listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?;
-    request.many(listed.exchanges.iter().map(|exchange| shown(request, exchange)).collect())
+    request.many(all(request, vhost).await?.iter().map(|exchange| shown(request, exchange)).collect())
 }
 
 pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::Exchange> {

@@ -3,27 +3,22 @@
 use axum::response::Response;
 use highwater_definitions::{limits_json, no_limit};
 use highwater_routing::limit::Limited;
-use highwater_types::ErrorCode;
 use serde_json::json;
 
 use super::{Request, done};
 use crate::problem::Result;
 
 pub(super) async fn of_users(request: &Request, name: Option<&str>) -> Result<Response> {
-    let mut users = match request.client.tagged_users() {
-        // RabbitMQ answers every user of the API, and a list has what its user may see.
-        Err(error) if error.code == ErrorCode::PermissionDenied => Vec::new(),
-        users => users?,
-    };
-    users.retain(|user| !user.limits.is_empty() && name.is_none_or(|name| name == user.name));
-    request.many(users.iter().map(|user| json!({"user": user.name, "value": limits_json(&user.limits)})).collect())
+    let mut users = request.client.user_limits();
+    users.retain(|(user, _)| name.is_none_or(|name| name == user));
+    request.many(users.iter().map(|(user, limits)| json!({"user": user, "value": limits_json(limits)})).collect())
 }
 
 pub(super) async fn of_vhosts(request: &Request, name: Option<&str>) -> Result<Response> {
     let mut listed = Vec::new();
     for vhost in name.map_or_else(|| request.client.virtual_hosts(), |name| vec![name.to_owned()]) {
         let limits = request.client.managed_host(&vhost)?.settings().limits;
-        if !limits.is_empty() {
+        if !limits.is_empty() && request.reach.has(&vhost) {
             listed.push(json!({"vhost": vhost, "value": limits_json(&limits)}));
         }
     }

@@ -9,7 +9,8 @@ use super::{Request, done};
 use crate::problem::Result;
 
 async fn all(request: &Request, vhost: Option<String>, is_operator: bool) -> Result<impl Iterator<Item = v1::Policy>> {
-    let listed = request.client.list_policies(v1::ListPoliciesRequest { vhost }).await?;
+    let mut listed = request.client.list_policies(v1::ListPoliciesRequest { vhost }).await?;
+    listed.policies.retain(|it| request.reach.has(&it.vhost));
     Ok(listed.policies.into_iter().filter(move |policy| policy.operator == is_operator))
 }
 

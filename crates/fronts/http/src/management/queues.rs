@@ -61,7 +61,10 @@ async fn count(request: &Request, queues: &mut [v1::NamedQueue]) -> Result<()> {
 }
 
 pub(super) async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::NamedQueue>> {
-    Ok(request.client.list_named_queues(v1::ListNamedQueuesRequest { vhost, ..Default::default() }).await?.queues)
+    let mut listed =
+        request.client.list_named_queues(v1::ListNamedQueuesRequest { vhost, ..Default::default() }).await?;
+    listed.queues.retain(|it| request.reach.has(&it.vhost));
+    Ok(listed.queues)
 }
 
 pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {

@@ -7,7 +7,9 @@ use axum::http::request::Parts;
 use bytes::Bytes;
 use highwater_definitions::Fields;
 use highwater_service::front::Stage;
+use highwater_service::management::Reach;
 
+use super::demands;
 use crate::api::parse_form;
 use crate::body;
 use crate::client::Client;
@@ -15,21 +17,24 @@ use crate::problem::{Problem, Result};
 
 pub(super) struct Request {
     pub(super) client: Client,
+    pub(super) reach: Reach,
     pub(super) body: Bytes,
     pub(super) stage: Stage,
     query: BTreeMap<String, String>,
 }
 
 impl Request {
-    pub(super) async fn read(head: &Parts, body: Body, may_be_large: bool, stage: Stage) -> Result<Self> {
+    pub(super) async fn read(head: &Parts, body: Body, path: &[&str], stage: Stage) -> Result<Self> {
         let client = Client::of(head)?;
-        client.check_manager()?;
+        let method = head.method.as_str();
+        let reach = client.check_manager(&demands::of(method, path), head.uri.path())?;
+        let may_be_large = method == "POST" && matches!(path, ["definitions", ..] | ["exchanges", _, _, "publish"]);
         let query: Vec<(String, String)> = parse_form(head.uri.query().unwrap_or_default().as_bytes())?;
         let body = match may_be_large {
             true => body::with_messages(&client, body).await.map(|(bytes, permit)| body::holding(bytes, permit))?,
             false => body::small(&client, body).await?,
         };
-        Ok(Self { client, body, stage, query: query.into_iter().collect() })
+        Ok(Self { client, reach, body, stage, query: query.into_iter().collect() })
     }
 
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {

@@ -14,7 +14,8 @@ fn shown(request: &Request, name: &str) -> Result<Value> {
 }
 
 pub(super) async fn list(request: &Request) -> Result<Response> {
-    request.many(request.client.virtual_hosts().iter().filter_map(|name| shown(request, name).ok()).collect())
+    let names = request.client.virtual_hosts().into_iter().filter(|name| request.reach.has(name));
+    request.many(names.filter_map(|name| shown(request, &name).ok()).collect())
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
