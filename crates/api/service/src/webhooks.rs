@@ -12,7 +12,6 @@ mod settings;
 
 pub use highwater_metadata::Webhook;
 use highwater_metadata::{Command, CommandError};
-use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, TopicId};
 
@@ -29,15 +28,10 @@ impl Service {
         Ok(v1::DeleteWebhookResponse {})
     }
 
-    /// Lists the webhooks, sorted by name, each with only the server of its URL.
+    /// Lists the webhooks, sorted by name.
     pub(crate) fn list_webhooks(&self) -> v1::ListWebhooksResponse {
-        let listed = |it: &Webhook| v1::Webhook { url: only_server(&it.url), ..self.without_secrets(it) };
-        let webhooks = self.router.image().webhooks().map(listed).collect();
+        let webhooks = self.router.image().webhooks().map(|webhook| self.without_secrets(webhook)).collect();
         v1::ListWebhooksResponse { webhooks }
-    }
-
-    pub(crate) fn find_webhook(&self, name: &str) -> Option<v1::Webhook> {
-        self.router.image().webhook(name).map(|webhook| self.without_secrets(webhook))
     }
 
     /// Describes a webhook, and its queue group if all partitions report it.

@@ -20,12 +20,6 @@ impl Client {
         Box::pin(async move { self.check_webhooks("list_webhooks").map(|()| self.0.list_webhooks()) })
     }
 
-    /// Returns a webhook with its whole URL, without waiting for its queue group.
-    pub fn find_webhook(&self, name: &str) -> Result<Option<v1::Webhook>> {
-        self.check_webhooks("describe_webhook")?;
-        Ok(self.0.find_webhook(name))
-    }
-
     /// Describes a webhook and its queue group.
     pub fn describe_webhook(
         &self,

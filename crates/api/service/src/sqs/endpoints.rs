@@ -51,11 +51,6 @@ impl Subscription {
         }
     }
 
-    /// Returns the URL of its endpoint as a list has it.
-    pub fn listed_endpoint(&self) -> Option<String> {
-        self.binding.text(ENDPOINT).map(only_server)
-    }
-
     /// Returns whether it takes a login to end it.
     pub fn is_protected(&self) -> bool {
         !self.is_of_endpoint() || self.binding.text(PROTECTED).is_some()

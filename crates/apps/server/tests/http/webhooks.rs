@@ -360,7 +360,5 @@ async fn a_receiver_that_quotes_the_url_does_not_give_it_away() {
     receiver.call().await.answer(404);
     let calls = format!("{HOOK}/calls");
     until("the call is listed", async || http.get(&calls).await.text.contains("[hidden] the [hidden]")).await;
-    for (path, is_whole) in [("/console/webhooks", false), ("/v1/webhooks", false), (HOOK, true)] {
-        assert_eq!(http.get(path).await.text.contains("said"), is_whole, "{path}");
-    }
+    assert!(!http.get("/console/webhooks").await.text.contains("said"));
 }

@@ -98,9 +98,10 @@ pub(super) async fn list_webhooks(client: Client) -> Result<Json<Webhooks>> {
 }
 
 /// Returns a webhook, or the problem with the status 404.
-pub(crate) fn existing_webhook(client: &Client, name: &str) -> Result<v1::Webhook> {
+pub(crate) async fn existing_webhook(client: &Client, name: &str) -> Result<v1::Webhook> {
+    let webhooks = client.list_webhooks(v1::ListWebhooksRequest {}).await?.webhooks;
     let unknown = || Problem::new(StatusCode::NOT_FOUND, "unknown-webhook", format!("there is no webhook '{name}'"));
-    client.find_webhook(name)?.ok_or_else(unknown)
+    webhooks.into_iter().find(|webhook| webhook.name == name).ok_or_else(unknown)
 }
 
 /// Describes a webhook.
@@ -109,7 +110,7 @@ pub(crate) fn existing_webhook(client: &Client, name: &str) -> Result<v1::Webhoo
     responses((status = 200, description = "The webhook, without its secret.", body = Webhook)),
 )]
 pub(super) async fn describe_webhook(client: Client, Path(name): Path<String>) -> Result<Json<Webhook>> {
-    Ok(Json(existing_webhook(&client, &name)?.into()))
+    Ok(Json(existing_webhook(&client, &name).await?.into()))
 }
 
 /// Creates or replaces a webhook.
@@ -164,7 +165,7 @@ pub(super) async fn delete_webhook(
     Path(name): Path<String>,
     _: Query<NoOptions>,
 ) -> Result<StatusCode> {
-    existing_webhook(&client, &name)?;
+    existing_webhook(&client, &name).await?;
     client.delete_webhook(v1::DeleteWebhookRequest { name }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -188,7 +189,7 @@ pub(super) async fn rotate_webhook_secret(
     Path(name): Path<String>,
     Json(Rotation { secret, overlap }): Json<Rotation>,
 ) -> Result<Json<Webhook>> {
-    existing_webhook(&client, &name)?;
+    existing_webhook(&client, &name).await?;
     let request = v1::RotateWebhookSecretRequest { name, secret, overlap_ms: overlap.map(Period::ms) };
     let rotated = client.rotate_webhook_secret(request).await?;
     Ok(Json(Webhook { secret: rotated.secret, ..rotated.webhook.unwrap_or_default().into() }))
@@ -234,7 +235,7 @@ pub(super) async fn list_webhook_calls(
     Path(name): Path<String>,
     _: Query<NoOptions>,
 ) -> Result<Json<WebhookCalls>> {
-    existing_webhook(&client, &name)?;
+    existing_webhook(&client, &name).await?;
     let calls = client.list_webhook_calls(v1::ListWebhookCallsRequest { name }).await?.calls;
     Ok(Json(WebhookCalls { calls: calls.into_iter().map(Into::into).collect() }))
 }
@@ -249,6 +250,6 @@ pub(super) async fn test_webhook(
     Path(name): Path<String>,
     _: Json<NoOptions>,
 ) -> Result<Json<WebhookCall>> {
-    existing_webhook(&client, &name)?;
+    existing_webhook(&client, &name).await?;
     Ok(Json(client.test_webhook(v1::TestWebhookRequest { name }).await?.call.unwrap_or_default().into()))
 }

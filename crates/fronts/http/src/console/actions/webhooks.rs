@@ -57,7 +57,7 @@ impl Action for DeleteWebhook {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let webhook = existing_webhook(client, &self.name)?;
+        let webhook = existing_webhook(client, &self.name).await?;
         let body = html! {
             p.notice.bad { b { (self.name) } " is deleted permanently, with its secret and its headers." }
             @if let Some(topic) = &webhook.sns_topic {

@@ -1,6 +1,7 @@
 //! The list of webhooks, and the page of one with its last calls.
 
 use highwater_notation::text::rounded_duration;
+use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_service::topics::check_name;
 use maud::{Markup, html};
@@ -62,7 +63,7 @@ impl Page for Webhooks {
                 td { (Topic::link(&webhook.topic)) }
                 td.number { (or_dash(open.map(number))) }
                 td.number { (or_dash(dead.map(|dead| dead_letters(webhook, dead)))) }
-                td.wide { code { (webhook.url) } }
+                td.wide { code { (only_server(&webhook.url)) } }
             }
         });
         Ok(View::new("Webhooks", body))
@@ -85,7 +86,7 @@ impl Page for Webhook {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let (name, client) = (self.name, &visit.client);
-        let webhook = existing_webhook(client, &name)?;
+        let webhook = existing_webhook(client, &name).await?;
         let (described, calls) = tokio::join!(
             client.describe_webhook(v1::DescribeWebhookRequest { name: name.clone() }),
             client.list_webhook_calls(v1::ListWebhookCallsRequest { name: name.clone() }),

@@ -156,7 +156,7 @@ impl Sqs {
                 Standing::Pending => "PendingConfirmation".to_owned(),
                 Standing::Left => "Deleted".to_owned(),
             };
-            self.service.sees(&subscription).then(|| self.described(&subscription, arn, subscription.listed_endpoint()))
+            self.service.sees(&subscription).then(|| self.described(&subscription, arn))
         })
     }
 
@@ -170,8 +170,7 @@ impl Sqs {
             ("ConfirmationWasAuthenticated", subscription.is_protected().to_string()),
             ("SubscriptionPrincipal", self.account.principal(Some(creator.0.as_deref().unwrap_or("anonymous")))),
         ];
-        let url = subscription.binding.text(ENDPOINT).map(str::to_owned);
-        let computed = self.described(&subscription, subscription_arn(&self.account, &subscription), url);
+        let computed = self.described(&subscription, subscription_arn(&self.account, &subscription));
         let mut stored = Holder::Subscription.shown(arguments, &[RAW, SCOPE]);
         stored.retain(|name, _| name != SCOPE || arguments.get(POLICY).is_some());
         if subscription.is_of_endpoint() {
@@ -219,11 +218,11 @@ impl Sqs {
             .map(drop)
     }
 
-    fn described(&self, subscription: &Subscription, arn: String, url: Option<String>) -> Description {
+    fn described(&self, subscription: &Subscription, arn: String) -> Description {
         let (binding, protocol) = (&subscription.binding, Protocol::of(subscription));
         let endpoint = match protocol {
             Protocol::Sqs => self.account.arn("sqs", binding.destination.name()),
-            Protocol::Http | Protocol::Https => url.unwrap_or_default(),
+            Protocol::Http | Protocol::Https => binding.text(ENDPOINT).unwrap_or_default().to_owned(),
         };
         [
             ("SubscriptionArn", arn),
