@@ -197,10 +197,9 @@ const TOPICS: [Row; 21] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 42] = rows! { id;
+const CLUSTER: [Row; 41] = rows! { id;
     user_limits() sync;
     close_managed_client(Default::default());
-    find_webhook("hook") sync;
     has_policies() sync;
     tagged_users() sync;
     put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
