@@ -22,3 +22,8 @@ fn no_request_to_the_http_port_stops_a_node() {
 fn no_stored_data_stops_a_node() {
     run_pytest("guards", &[WAIT, "test_stored.py"], |_| {});
 }
+
+#[test]
+fn no_queue_groups_stop_a_node() {
+    run_pytest("guards", &[WAIT, "test_queue_groups.py"], |_| {});
+}

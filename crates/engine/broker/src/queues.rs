@@ -17,6 +17,7 @@
 mod active;
 mod activity;
 mod amend;
+mod create;
 mod decider;
 mod error;
 mod handle;

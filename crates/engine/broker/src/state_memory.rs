@@ -1,8 +1,9 @@
 //! The budgets for what the partitions of a node store and also hold in memory. The reasons are in `docs/adr/175`.
 //!
-//! Every replica reports what it has applied, whatever the budget says. Only a leader refuses more, or evicts results.
+//! Every replica reports what it has applied, whatever the budget says. Only a leader refuses more.
 
-mod results;
+mod eviction;
+mod queues;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use highwater_metadata::TopicHolder;
 use highwater_types::shares::may_hold;
 use tokio::sync::Notify;
+
+use self::eviction::Evictable;
+use self::queues::QueueBudget;
+pub(crate) use self::queues::{ImageCharges, QueueCharge};
 
 /// A topic's holder has used up its share. Nothing was stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,27 +33,33 @@ pub(crate) struct StateMemory(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// The limit for all but the results.
+    /// The limit for [`Part::Kept`] and [`Part::Keys`].
     total: usize,
-    held: Mutex<Held>,
-    result_bytes: AtomicUsize,
-    has_surplus_results: Notify,
+    held: Mutex<Held<TopicHolder>>,
+    queues: QueueBudget,
+    results: Evictable,
+    producers: Evictable,
+    has_surplus: Notify,
 }
 
-#[derive(Debug, Default)]
-struct Held {
-    by_holder: BTreeMap<TopicHolder, usize>,
+#[derive(Debug)]
+struct Held<H> {
+    by_holder: BTreeMap<H, usize>,
     /// Their sum, without what any of them has beyond the largest share. Otherwise a holder that has got more from an earlier
     /// release, or from other leaders, would leave nothing to the others.
     counted: usize,
 }
 
-impl Held {
-    fn of(&self, holder: &TopicHolder) -> usize {
+impl<H: Clone + Ord> Held<H> {
+    const fn new() -> Self {
+        Self { by_holder: BTreeMap::new(), counted: 0 }
+    }
+
+    fn of(&self, holder: &H) -> usize {
         self.by_holder.get(holder).copied().unwrap_or(0)
     }
 
-    fn replace(&mut self, holder: &TopicHolder, old: usize, new: usize, total: usize) {
+    fn replace(&mut self, holder: &H, old: usize, new: usize, total: usize) {
         let share_max = total - total / 20;
         let before = self.of(holder);
         let after = before + new - old;
@@ -63,8 +74,14 @@ impl Held {
 
 impl StateMemory {
     pub(crate) fn new(total: usize) -> Self {
-        let result_bytes = AtomicUsize::new(0);
-        Self(Arc::new(Shared { total, held: Mutex::default(), result_bytes, has_surplus_results: Notify::new() }))
+        Self(Arc::new(Shared {
+            total,
+            held: Mutex::new(Held::new()),
+            queues: QueueBudget::new(total / 2),
+            results: Evictable::new(Part::Results, total / 2),
+            producers: Evictable::new(Part::Producers, total / 4),
+            has_surplus: Notify::new(),
+        }))
     }
 
     /// Returns the account for one replica of a topic of this holder.
@@ -76,7 +93,7 @@ impl StateMemory {
         Charge { memory: self.clone(), holder, parts: Default::default() }
     }
 
-    fn held(&self) -> MutexGuard<'_, Held> {
+    fn held(&self) -> MutexGuard<'_, Held<TopicHolder>> {
         self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -88,9 +105,10 @@ pub(crate) enum Part {
     Kept,
     Keys,
     Results,
+    Producers,
 }
 
-const PARTS: [Part; 3] = [Part::Kept, Part::Keys, Part::Results];
+const PARTS: [Part; 4] = [Part::Kept, Part::Keys, Part::Results, Part::Producers];
 
 /// Memory that counts against a holder until this is dropped.
 #[derive(Debug)]
@@ -102,11 +120,12 @@ pub(crate) struct Charge {
 
 impl Charge {
     const fn part(&self, part: Part) -> &AtomicUsize {
-        let [kept, keys, results] = &self.parts;
+        let [kept, keys, results, producers] = &self.parts;
         match part {
             Part::Kept => kept,
             Part::Keys => keys,
             Part::Results => results,
+            Part::Producers => producers,
         }
     }
 
@@ -115,14 +134,16 @@ impl Charge {
         if old == bytes {
             return;
         }
+        let shared = &self.memory.0;
         match part {
-            Part::Results => self.memory.replace_results(old, bytes),
-            Part::Kept | Part::Keys => self.memory.held().replace(&self.holder, old, bytes, self.memory.0.total),
+            Part::Results => shared.results.replace(old, bytes, &shared.has_surplus),
+            Part::Producers => shared.producers.replace(old, bytes, &shared.has_surplus),
+            Part::Kept | Part::Keys => self.memory.held().replace(&self.holder, old, bytes, shared.total),
         }
     }
 
     /// Returns the locked accounts if the holder may have so many more bytes.
-    fn admit(&self, bytes: usize) -> Result<MutexGuard<'_, Held>, NoMemory> {
+    fn admit(&self, bytes: usize) -> Result<MutexGuard<'_, Held<TopicHolder>>, NoMemory> {
         let held = self.memory.held();
         if bytes > 0 && !may_hold(held.of(&self.holder) + bytes, held.counted + bytes, self.memory.0.total) {
             return Err(NoMemory(self.holder.clone()));
@@ -142,7 +163,7 @@ impl Drop for Charge {
 pub struct Account(Option<Arc<Charge>>);
 
 impl Account {
-    /// Reports the size of a part. Only the state machine calls it.
+    /// Reports the size of a part. The caller holds the lock of that part.
     pub(crate) fn set(&self, part: Part, bytes: usize) {
         if let Some(charge) = &self.0 {
             charge.set(part, bytes);

@@ -24,7 +24,8 @@
 //!   promised.
 //! - An offset is leased to one worker at a time; a token of another lease, worker, lease table or queue has no effect.
 //! - An acked message is never delivered again. Only a redrive resets the count of failed attempts.
-//! - Settings bound the memory: at the bound the queue stops scanning and reports it as a [`command::Stall`].
+//! - Settings and the node's [`Supply`] bound the memory: at the bound the queue stops scanning and reports it as a
+//!   [`command::Stall`].
 
 pub mod amendment;
 pub mod assignment;
@@ -37,6 +38,7 @@ pub mod ids;
 pub mod image;
 pub mod lease_table;
 pub mod limits;
+mod memory;
 pub mod message;
 pub mod notes;
 pub mod outbox;
@@ -44,6 +46,7 @@ pub mod priorities;
 pub mod ranges;
 pub mod record;
 mod results;
+mod supply;
 mod terms;
 
 pub use crate::consumer::ids::{GroupId, Moment, Ticket};
@@ -60,4 +63,5 @@ pub use priorities::PriorityIndex;
 pub use ranges::RangeSet;
 pub use record::{Change, DecodeError, Pause, PausedBy, QueueRecord};
 pub use results::MessageResult;
+pub use supply::Supply;
 pub use terms::{Batching, Terms};

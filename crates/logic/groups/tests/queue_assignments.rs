@@ -6,14 +6,13 @@ use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::assignment::{Count, Selection, Transfer};
 use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{
-    Answer, Assignment, Backoff, Change, Command, Mark, Message, QueueConfig, QueueRecord, QueuesImage, WorkerId,
-    record,
+    Answer, Assignment, Backoff, Change, Command, Mark, QueueConfig, QueueRecord, QueuesImage, WorkerId, record,
 };
 use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 use proptest::prelude::*;
 
 use crate::format_checks::check_bytes;
-use crate::queue_leader::{Leader, group, offset, read};
+use crate::queue_leader::{Leader, group, offset};
 
 const MESSAGES: u64 = 12;
 
@@ -32,26 +31,14 @@ fn with_messages() -> Leader {
     leader
 }
 
-/// Carries out a command, and returns its answer when all is committed.
-fn ask(leader: &mut Leader, command: Command) -> Answer {
-    let log: Vec<_> = (0..MESSAGES).map(|number| Message::plain(offset(number))).collect();
-    while let Some(decision) = leader.scan(|range| read(&log, range, |_| false)) {
-        leader.propose(decision);
-    }
-    let (ticket, decision) = leader.decide(command);
-    let mut replies = leader.propose(decision);
-    replies.extend(std::iter::from_fn(|| leader.commit()).flatten());
-    replies.into_iter().find(|reply| reply.to == ticket).unwrap().answer
-}
-
 fn assign(leader: &mut Leader, assignment: Assignment) -> Vec<bool> {
-    let Answer::Assignment(answer) = ask(leader, Command::Assignment(Box::new(assignment))) else { panic!() };
+    let Answer::Assignment(answer) = leader.ask(Command::Assignment(Box::new(assignment))) else { panic!() };
     answer.results
 }
 
 fn take(leader: &mut Leader, worker: u8) -> Option<u64> {
     let acquire = Command::Acquire { worker: name(worker), max: 1, terms: Default::default() };
-    let Answer::Acquire(acquired) = ask(leader, acquire) else { panic!() };
+    let Answer::Acquire(acquired) = leader.ask(acquire) else { panic!() };
     let (token, number) = acquired.leases.first().map(|lease| (lease.token, lease.offset.get()))?;
     assign(
         leader,
@@ -66,6 +53,23 @@ fn claim(worker: u8, number: u64) -> Assignment {
     let transfer =
         Transfer { to, selection, max: 1, idle_ms_min: 0, idle_ms: 0, count: Count::Raise, deliveries: None };
     Assignment::Transfer { transfer, forced: Vec::new(), erased: Default::default(), log_start: Offset::ZERO }
+}
+
+#[test]
+fn without_memory_known_assignees_may_still_claim_and_ack() {
+    let mut leader = with_messages();
+    leader.log_end = 100;
+    let acquire = Command::Acquire { worker: name(0), max: 1, terms: Default::default() };
+    for worker in 0..16 {
+        assert!(!leader.leases().exceeds_allowance(&acquire));
+        take(&mut leader, worker);
+    }
+    assert!(leader.leases().exceeds_allowance(&acquire));
+    let is_refused = |it| leader.leases().exceeds_allowance(&Command::Assignment(Box::new(it)));
+    assert!(is_refused(claim(16, 0)));
+    assert!(is_refused(Assignment::Assign { to: name(16), messages: Vec::new(), last: None }));
+    assert!(!is_refused(claim(1, 0)));
+    assert!(!is_refused(Assignment::Ack { ids: vec![id(0)], inherited: Vec::new() }));
 }
 
 #[test]
@@ -110,7 +114,7 @@ proptest! {
                     }
                 }
                 8 => {
-                    ask(&mut leader, Command::HandOver);
+                    leader.ask(Command::HandOver);
                     leader.crash();
                 }
                 _ => {
@@ -132,7 +136,7 @@ proptest! {
         for (turn, (below, start, length)) in (0..).zip(steps) {
             let (below, range) = (below * turn / 3, OffsetRange::new(offset(start), offset(start + length)));
             let erasure = Erasure { below: offset(below), ranges: vec![range], ..Erasure::default() };
-            let (record, answer) = amendments.decide(Amendment::Erase { erasure, log_start: Offset::ZERO, holes: Holes::default() });
+            let (record, answer) = amendments.decide(Amendment::Erase { erasure, log_start: Offset::ZERO, holes: Holes::default(), memory: Default::default() });
             let mut remove = |numbers: std::ops::Range<u64>| numbers.filter(|it| kept.remove(it)).count() as u64;
             prop_assert_eq!(answer, Amended::Erased { trimmed: remove(0..below), counts: vec![remove(start..start + length)] });
             image.replay(&record);

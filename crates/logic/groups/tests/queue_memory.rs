@@ -136,6 +136,8 @@ fn in_flight(count: u64, order: Order, before: u64) {
     // The workers hold the tokens.
     let of_workers = u64::try_from(size_of_val(tokens.as_slice())).unwrap();
     check(&format!("in flight, order {order:?}"), count, before + of_workers);
+    let counted = queue.leader.leases().bytes_with(0) as u64;
+    assert!(resident_bytes() < before + of_workers + counted, "the budget counts only {counted} bytes");
     let (mut most, mut size) = (0, 0);
     for tokens in shuffled(tokens).chunks(1_000) {
         queue.ack(tokens);

@@ -90,7 +90,8 @@ fn describe(name: &str, finding: &QueueFinding, why: &str) -> String {
         Cause::Paused | Cause::Breaker if reason.is_empty() => format!("{name} delivers nothing: {why}"),
         Cause::Paused | Cause::Breaker => format!("{name} delivers nothing: {why} ({reason})"),
         Cause::Transaction => format!("{name} delivers nothing: {why} for {seconds} s"),
-        _ => format!("{name} has delivered nothing for {seconds} s: {why}"),
+        _ if reason.is_empty() => format!("{name} has delivered nothing for {seconds} s: {why}"),
+        _ => format!("{name} has delivered nothing for {seconds} s: {why} ({reason})"),
     }
 }
 

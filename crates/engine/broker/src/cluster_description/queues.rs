@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use highwater_groups::queue::{GroupId, Queue};
+use highwater_groups::queue::{GroupId, Queue, Supply};
 use highwater_metadata::QueueRetention;
 use highwater_proto::internal::v1::QueueFinding;
 use highwater_proto::internal::v1::queue_finding::Cause;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::{ClusterDescription, TRANSACTION_OVERDUE_MS};
 use crate::decisions::SharedImage;
 use crate::partition::{PartitionHandle, SlowestConsumer};
-use crate::queues::Activity;
+use crate::queues::{Activity, QueueError};
 
 /// The size from which the part of a log that a group keeps is reported.
 const KEPT_BYTES_MIN: u64 = 32 << 20;
@@ -95,10 +95,20 @@ fn stalls(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
     let with_messages = |stall: (GroupId, Cause, Duration)| {
         let (image, (group, ..)) = (handle.queues().image(), &stall);
         let queue = image.queue(group)?;
-        let reason = queue.pause().map_or("", |pause| pause.reason.as_str()).chars().take(REASON_CHARS_MAX).collect();
+        let reason = reason_of_stall(handle, queue);
         has_waiting_messages(handle, group, queue).then(|| in_partition(id, QueueFinding { reason, ..finding(&stall) }))
     };
     activity.stalls().into_iter().filter_map(with_messages).chain(behind_transaction(id, handle)).collect()
+}
+
+fn reason_of_stall(handle: &PartitionHandle, queue: &Queue) -> String {
+    if let Some(pause) = queue.pause() {
+        return pause.reason.as_str().chars().take(REASON_CHARS_MAX).collect();
+    }
+    match handle.memory().supply(queue.config().creator) {
+        Supply::Exhausted => QueueError::NoQueueMemory.to_string(),
+        Supply::Enough | Supply::Short => String::new(),
+    }
 }
 
 /// The offsets that are not scanned may hold nothing but dead messages and markers, so this goes by the counts.

@@ -66,7 +66,7 @@ impl Node {
         let flusher = Arc::clone(self.data.flusher());
         let shared = share_checkpoints(self.router.clone(), self.network.clone(), flusher, maintenance_pause);
         failures.spawn_background(tasks, "checkpoints", shared);
-        failures.spawn_background(tasks, "results", self.partitions.memory().evict_results(self.router.clone()));
+        failures.spawn_background(tasks, "eviction", self.partitions.memory().evict(self.router.clone()));
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);

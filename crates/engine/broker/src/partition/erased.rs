@@ -7,7 +7,7 @@ use highwater_groups::deletion::Cause;
 use highwater_groups::queue::amendment::{Amended, Amendment};
 use highwater_groups::queue::erased::{Erased, Erasure};
 use highwater_groups::queue::notes::{Note, Notes};
-use highwater_groups::queue::{RangeSet, limits};
+use highwater_groups::queue::{RangeSet, Supply, limits};
 use highwater_metadata::QueueRetention;
 use highwater_tier::Stored;
 use highwater_types::batch::{BatchHeader, empty_batch, retain};
@@ -39,14 +39,36 @@ impl PartitionHandle {
     /// # Errors
     /// [`QueueError`].
     pub async fn erase(&self, erasure: Erasure) -> Result<Amended, QueueError> {
-        if erasure.below > Offset::ZERO
-            && self.queues.dead_in_log(erasure.below) > 0
-            && let Err(error) = Box::pin(self.queues.retain_dead(&self.reader, erasure.below)).await
-        {
-            tracing::debug!(partition = self.reader.replica.group(), %error, "dead letters are trimmed without copies");
+        if erasure.below > Offset::ZERO && self.queues.dead_in_log(erasure.below) > 0 {
+            Box::pin(self.save_dead_letters(erasure.below)).await;
         }
-        let (log_start, holes) = (self.reader.log_start(), self.unerased_holes());
-        self.queues.amend(Amendment::Erase { erasure, log_start, holes }).await
+        let log_start = self.reader.log_start();
+        let holes = self.unerased_holes();
+        let memory = self.lowest_supply();
+        match self.queues.amend(Amendment::Erase { erasure, log_start, holes, memory }).await? {
+            Amended::Full if memory == Supply::Exhausted => Err(QueueError::NoQueueMemory),
+            amended => Ok(amended),
+        }
+    }
+
+    async fn save_dead_letters(&self, below: Offset) {
+        let saved = self.queues.retain_dead(&self.reader, below).await;
+        let messages = self.queues.dead_in_log(below);
+        if messages > 0 {
+            let reason = saved.map_or_else(|error| error.to_string(), |()| "there is no room for more".to_owned());
+            tracing::warn!(
+                partition = self.reader.replica.group(),
+                messages,
+                reason,
+                "a trim deletes dead letters that could not be saved; redrive or drop dead letters sooner"
+            );
+        }
+    }
+
+    fn lowest_supply(&self) -> Supply {
+        let image = self.reader.queues.lock();
+        let of_queues = image.queues().map(|(_, queue)| self.memory().supply(queue.config().creator));
+        of_queues.fold(self.memory().supply(None), Supply::min)
     }
 
     /// Has the leader erase the records before an offset, and those that the queues have finished if the retention says so.

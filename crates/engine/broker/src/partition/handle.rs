@@ -35,7 +35,7 @@ use crate::disk_gate::{DiskGate, NoRoom};
 use crate::planted::{Bug, is_planted};
 use crate::queues::QueueHandle;
 use crate::raft::{Leadership, Replica, ReplicaStatus};
-use crate::state_memory::Account;
+use crate::state_memory::{Account, Part};
 
 /// A handle to a partition of this node. Cheap to clone; clones use the same partition.
 #[derive(Clone, Debug)]
@@ -276,6 +276,13 @@ impl PartitionHandle {
     /// Returns the idempotent producers in the partition's table, sorted by id.
     pub fn producers(&self) -> Vec<ProducerSummary> {
         self.producers.lock().summaries()
+    }
+
+    /// Makes this replica forget its least recently active producers.
+    pub(crate) fn evict_producers(&self, bytes_max: usize) {
+        let mut producers = self.producers.lock();
+        producers.evict_to(bytes_max);
+        self.memory().set(Part::Producers, producers.bytes());
     }
 
     pub fn queues(&self) -> &QueueHandle {

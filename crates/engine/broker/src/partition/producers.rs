@@ -13,6 +13,8 @@
 //!   also forgets producers that have stored nothing for that long.
 //! - An entry that was applied before changes nothing.
 //!
+//! Only a node that has no memory for its tables forgets producers sooner, with [`Producers::evict_to`].
+//!
 //! ```text
 //!   known records of this epoch, in sequence numbers              next
 //!   |------------- stored, offsets forgotten -------------|b1|b2|b3|b4|b5|----->
@@ -45,6 +47,9 @@ pub const WINDOW: usize = PRODUCER_BATCHES_IN_FLIGHT_MAX;
 
 /// The most that one entry advances the log's time, in milliseconds: one hour.
 const TIME_STEP_MS_MAX: u64 = 60 * 60 * 1_000;
+
+/// The memory of a producer, with its places in both indexes.
+const PRODUCER_BYTES: usize = 320;
 
 /// The limits of a producer table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +111,21 @@ impl Producers {
     /// Returns whether no producer is known.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
+    }
+
+    /// Returns the memory that the table takes.
+    pub fn bytes(&self) -> usize {
+        self.len() * PRODUCER_BYTES
+    }
+
+    /// Forgets the least recently active producers until the table takes no more than this.
+    pub fn evict_to(&mut self, bytes_max: usize) {
+        while self.bytes() > bytes_max
+            && let Some((_, id)) = self.by_age.pop_first()
+        {
+            self.by_id.remove(&id);
+        }
+        self.by_id.shrink_to_fit();
     }
 
     /// Returns a summary of all producers, sorted by id.

@@ -45,7 +45,7 @@ use crate::decisions::SharedImage;
 use crate::planted::{self, Site};
 use crate::queues::SharedQueues;
 use crate::raft::{ApplyError, FrozenState, GroupState, RestoreError};
-use crate::state_memory::{Account, Part};
+use crate::state_memory::{Account, ImageCharges, Part};
 
 /// The producer table, shared by the state machine, which changes it, and the writer, which reads it.
 ///
@@ -99,6 +99,7 @@ pub(super) struct PartitionState {
     /// The partition's name in log messages.
     name: String,
     memory: Account,
+    queue_memory: ImageCharges,
     limits: ProducerLimits,
 }
 
@@ -120,6 +121,7 @@ impl PartitionState {
             open_since: None,
             name: String::new(),
             memory: Account::default(),
+            queue_memory: ImageCharges::default(),
             limits,
         }
     }
@@ -149,12 +151,19 @@ impl PartitionState {
     }
 
     pub(super) fn counted(self, memory: Account) -> Self {
-        Self { memory, ..self }
+        let queue_memory = ImageCharges::new(&memory, &self.queues.lock());
+        Self { memory, queue_memory, ..self }
     }
 
     fn count(&self, queues: &QueuesImage) {
         self.memory.set(Part::Kept, queues.kept_bytes());
         self.memory.set(Part::Results, queues.result_bytes());
+    }
+
+    fn change_producers(&self, change: impl FnOnce(&mut Producers)) {
+        let mut producers = self.producers.lock();
+        change(&mut producers);
+        self.memory.set(Part::Producers, producers.bytes());
     }
 
     /// Splits off the gaps.
@@ -254,7 +263,7 @@ impl GroupState for PartitionState {
         match entry.kind {
             EntryKind::Data => {
                 let header = BatchHeader::read(&entry.payload).map_err(|error| fails(error.to_string()))?;
-                self.producers.lock().apply(entry.base_offset, &header);
+                self.change_producers(|producers| producers.apply(entry.base_offset, &header));
                 planted::pass(Site::Apply, &self.name);
                 let crc = (!header.is_compacted()).then_some(header.crc);
                 self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
@@ -293,6 +302,7 @@ impl GroupState for PartitionState {
                 if queues.replay_entry(entry.id.index, &records) {
                     queues.count_saved_in_log(entry.base_offset, &records);
                     self.count(&queues);
+                    self.queue_memory.update(&queues, records.iter().map(|record| &record.group));
                 }
                 if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
                     self.deleted_below.follow(queues.erased());
@@ -331,7 +341,7 @@ impl GroupState for PartitionState {
     }
 
     fn bytes(&self) -> usize {
-        self.memory.bytes()
+        self.memory.bytes() + self.queue_memory.bytes()
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
@@ -351,10 +361,11 @@ impl GroupState for PartitionState {
             [] => QueuesImage::default(),
             bytes => QueuesImage::from_bytes(bytes).map_err(|error| fails(error.to_string()))?,
         };
-        *self.producers.lock() = table;
+        self.change_producers(|producers| *producers = table);
         planted::pass(Site::LoadState, &self.name);
         self.deleted_below.follow(queues.erased());
         self.count(&queues);
+        self.queue_memory = ImageCharges::new(&self.memory, &queues);
         self.memory.set(Part::Keys, keys.bytes());
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;

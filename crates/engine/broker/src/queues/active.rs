@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, QueueRecord, Reply, WorkerId,
+    Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, QueueRecord, Reply, Supply,
+    WorkerId,
 };
 use highwater_types::{FeatureLevel, Offset, OffsetRange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::decider::QueueGroups;
+use super::decider::{GroupRequest, QueueGroups};
 use super::error::QueueError;
 use super::scan::{Purpose, Scanned};
 use crate::decisions::{Batch, PendingReplies, ReplySender};
 use crate::partition::Reader;
+use crate::state_memory::QueueCharge;
 
 /// The pause before the log is read again after a scan gave nothing.
 const SCAN_PAUSE: Duration = Duration::from_millis(500);
@@ -25,6 +27,8 @@ const SCAN_PAUSE: Duration = Duration::from_millis(500);
 const INDEX_PAUSE: Duration = Duration::from_millis(100);
 /// The time after which a message wakes the next worker, because the woken one may be busy or frozen.
 const WAKE_PAUSE: Duration = Duration::from_millis(2);
+/// The interval at which a queue group without memory looks whether other partitions have freed some.
+const MEMORY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A read-only function on a queue group's lease table, its queue and the time, or on the reason why it cannot run.
 pub(crate) type Inspection = Box<dyn FnOnce(Inspected<'_>) + Send>;
@@ -41,17 +45,19 @@ pub(super) struct ActiveGroup {
     inspections: Vec<PendingInspection>,
     /// True from the timeout of an inspection until the next read ends. A stalled bucket delays no further inspections.
     is_read_overdue: bool,
-    /// True while a part of the log is being read for this queue group.
-    is_scanning: bool,
+    /// The number of offsets that are being read for this queue group.
+    scanning: Option<usize>,
     /// The time before which the log is not read again, because the last read gave nothing.
     scans_after: Option<Instant>,
-    /// The same two for the priority index, which is built beside the scans.
+    /// True while the log is being read for the priority index, which is built beside the scans.
     is_indexing: bool,
     indexes_after: Option<Instant>,
     /// The end of the log when the last read for the index began.
     indexing_to: Offset,
     /// The number of messages lost to retention that the node's log has reported.
     pub(super) trimmed_reported: u64,
+    memory: QueueCharge,
+    awaits_memory_until: Option<Instant>,
 }
 
 struct WaitingWorker {
@@ -68,7 +74,7 @@ struct PendingInspection {
 }
 
 impl ActiveGroup {
-    pub(super) fn new(name: GroupId, leases: LeaseTable, queue: &Queue) -> Self {
+    pub(super) fn new(name: GroupId, leases: LeaseTable, queue: &Queue, memory: QueueCharge) -> Self {
         Self {
             name,
             leases,
@@ -79,12 +85,14 @@ impl ActiveGroup {
             death_observer: None,
             inspections: Vec::new(),
             is_read_overdue: false,
-            is_scanning: false,
+            scanning: None,
             scans_after: None,
             is_indexing: false,
             indexes_after: None,
             indexing_to: Offset::ZERO,
             trimmed_reported: queue.counts().2,
+            memory,
+            awaits_memory_until: None,
         }
     }
 
@@ -96,9 +104,22 @@ impl ActiveGroup {
         context: &Context,
         batch: &mut Batch<QueueGroups>,
     ) {
+        if context.memory == Supply::Exhausted && self.leases.exceeds_allowance(&command) {
+            return GroupRequest::Command(command, reply).refuse(QueueError::NoQueueMemory);
+        }
         let ticket = self.replies.admit(reply);
         let decision = self.leases.decide(queue, ticket, command, context);
         self.take_in(decision, batch);
+        self.count_memory();
+    }
+
+    /// A scan counts from its start, because thousands of queue groups may begin one at the same time.
+    pub(super) fn count_memory(&mut self) {
+        self.memory.set(self.leases.bytes_with(self.scanning.unwrap_or(0)));
+    }
+
+    pub(super) fn await_memory(&mut self, is_needed: bool, now: Instant) {
+        self.awaits_memory_until = is_needed.then(|| now + MEMORY_PAUSE);
     }
 
     /// Takes in a decision: its records join the batch, and its answers wait for them.
@@ -137,13 +158,13 @@ impl ActiveGroup {
         now: Instant,
     ) -> Option<(Purpose, OffsetRange)> {
         self.scans_after = self.scans_after.filter(|after| now < *after);
-        if self.is_scanning || self.scans_after.is_some() {
+        if self.scanning.is_some() || self.scans_after.is_some() {
             return None;
         }
         let in_order = self.leases.next_scan(queue, context).map(|range| (Purpose::InOrder, range));
         let ahead = || self.leases.next_scan_ahead(queue, context).map(|(level, range)| (Purpose::Ahead(level), range));
         let wanted = in_order.or_else(ahead);
-        self.is_scanning = wanted.is_some();
+        self.scanning = wanted.map(|(_, range)| usize::try_from(range.len()).unwrap_or_default());
         wanted
     }
 
@@ -167,7 +188,10 @@ impl ActiveGroup {
     /// Returns when a pause ends, or an inspection has waited long enough.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         let inspection = self.inspections.first().map(|pending| pending.until);
-        [self.scans_after, self.indexes_after, self.wakes_again, inspection].into_iter().flatten().min()
+        [self.scans_after, self.indexes_after, self.wakes_again, self.awaits_memory_until, inspection]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Takes the result of a scan.
@@ -179,7 +203,11 @@ impl ActiveGroup {
         now: Instant,
         batch: &mut Batch<QueueGroups>,
     ) {
-        *(if purpose == Purpose::Index { &mut self.is_indexing } else { &mut self.is_scanning }) = false;
+        if purpose == Purpose::Index {
+            self.is_indexing = false;
+        } else {
+            self.scanning = None;
+        }
         self.is_read_overdue = false;
         match (scanned, purpose) {
             (Scanned::Read(scan), Purpose::Ahead(level)) => self.leases.offer_ahead(queue, level, &scan, context),
@@ -234,7 +262,7 @@ impl ActiveGroup {
             let is_read = is_scanned && indexed_to >= pending.log_end || leases.has_scanned_to(queue, pending.log_end);
             let is_late = now >= pending.until;
             self.is_read_overdue |=
-                is_late && (self.is_scanning || self.is_indexing) && reader.is_remote(queue.first_in_log());
+                is_late && (self.scanning.is_some() || self.is_indexing) && reader.is_remote(queue.first_in_log());
             is_read || is_late || self.is_read_overdue || self.scans_after.is_some()
         };
         for pending in self.inspections.extract_if(.., is_due) {

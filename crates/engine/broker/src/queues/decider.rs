@@ -12,7 +12,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, Queue, QueueConfig, QueueRecord, QueuesImage,
+    Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, Queue, QueueConfig, QueueRecord, QueuesImage, Supply,
     WorkerId,
 };
 use highwater_types::Offset;
@@ -33,12 +33,6 @@ use crate::planted::{self, Site};
 
 /// The capacity of the request queue; at this limit, senders wait.
 pub(crate) const REQUESTS_WAITING_MAX: usize = 256;
-
-/// The most queue groups of one topic; each of them reads the log separately.
-const GROUPS_MAX: usize = 320;
-
-/// The most of them that have the same creator, or none.
-const GROUPS_SHARE: usize = 256;
 
 /// The size of an entry with leases at which no further queue group adds its own.
 const HANDOVER_ENTRY_BYTES: usize = 1 << 20;
@@ -124,7 +118,7 @@ impl Request {
 }
 
 impl GroupRequest {
-    fn refuse(self, error: QueueError) {
+    pub(super) fn refuse(self, error: QueueError) {
         match self {
             Self::Command(_, Some(reply)) => drop(reply.send(Err(error))),
             Self::Inspect(inspection) => inspection(Err(error)),
@@ -137,7 +131,7 @@ impl GroupRequest {
 /// The decider of a partition's queues.
 pub(crate) struct QueueGroups {
     topic: Arc<str>,
-    reader: Reader,
+    pub(super) reader: Reader,
     space: Space,
     pub(super) image: SharedQueues,
     time: TaskClock,
@@ -151,7 +145,7 @@ pub(crate) struct State {
     groups: BTreeMap<GroupId, ActiveGroup>,
     scans: FuturesUnordered<BoxFuture<'static, (GroupId, Purpose, Scanned)>>,
     /// The creators of the queue groups that are decided and not committed.
-    creating: BTreeMap<GroupId, Option<u64>>,
+    pub(super) creating: BTreeMap<GroupId, Option<u64>>,
     pub(super) amendments: Option<Box<Amendments>>,
     /// The end of the log when the term began.
     first_log_end: Offset,
@@ -254,6 +248,10 @@ impl Decider for QueueGroups {
     fn tick(&mut self, state: &mut State, batch: &mut Batch<Self>) {
         let (context, image) = (self.context(), self.image.lock());
         for (name, group) in &mut state.groups {
+            // The events of all queue groups may not fit into one entry. The next tick is due at once then.
+            if batch.bytes >= Self::LIMITS.entry_bytes {
+                break;
+            }
             if let Some(queue) = image.queue(name) {
                 let decision = group.leases.tick(queue, &self.seen_by(queue, context));
                 group.take_in(decision, batch);
@@ -330,7 +328,9 @@ impl Decider for QueueGroups {
             let Some(queue) = image.queue(name) else { continue };
             let context = self.seen_by(queue, context);
             self.activity.set_load(name, group.leases.load(), group.leases.has_message(queue, &context));
-            self.activity.observe(name, group.leases.flow(queue, &context), now);
+            let flow = group.leases.flow(queue, &context);
+            self.activity.observe(name, flow, now);
+            group.await_memory(context.memory == Supply::Exhausted && flow.obstacle.is_some(), now);
             group.wake(queue, &context, now);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
@@ -340,6 +340,7 @@ impl Decider for QueueGroups {
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
+            group.count_memory();
             group.inspect(queue, &context, now, &self.reader);
         }
     }
@@ -406,12 +407,11 @@ impl QueueGroups {
         context: &Context,
     ) -> &'a mut ActiveGroup {
         let first_log_end = state.first_log_end;
-        let leases = |name: &GroupId| {
+        state.groups.entry(name).or_insert_with_key(|name| {
             let mut leases = LeaseTable::new(name.clone(), self.nonce(), queue, context);
             leases.lead_from(first_log_end);
-            leases
-        };
-        state.groups.entry(name).or_insert_with_key(|name| ActiveGroup::new(name.clone(), leases(name), queue))
+            ActiveGroup::new(name.clone(), leases, queue, self.reader.memory.for_queue(queue.config().creator))
+        })
     }
 
     /// Records the leases of all queue groups. Without records, `recorded` is dropped, which ends the wait as well.
@@ -436,31 +436,6 @@ impl QueueGroups {
         }
     }
 
-    /// Returns the record that creates a queue group; `None` if the group exists, which then stays unchanged.
-    fn create(
-        &self,
-        state: &State,
-        group: GroupId,
-        config: QueueConfig,
-        start: Offset,
-    ) -> Result<Option<QueueRecord>, QueueError> {
-        let image = self.image.lock();
-        if image.queue(&group).is_some() {
-            return Ok(None);
-        }
-        let coming = state.creating.iter().filter(|(name, _)| **name != group && image.queue(name).is_none());
-        let existing = image.queues().map(|(_, queue)| queue.config().creator);
-        let creators: Vec<Option<u64>> = existing.chain(coming.map(|(_, creator)| *creator)).collect();
-        let own = creators.iter().filter(|creator| **creator == config.creator).count();
-        if own >= GROUPS_SHARE || creators.len() >= GROUPS_MAX {
-            let (max, whose) =
-                if own >= GROUPS_SHARE { (GROUPS_SHARE, "for one user") } else { (GROUPS_MAX, "in all") };
-            return Err(QueueError::TooManyGroups { max, whose });
-        }
-        let record = QueueRecord::create(group, config, start);
-        record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })
-    }
-
     /// Returns whether the queues follow those of another cluster. They then change without this task, which keeps no leases.
     fn is_following(&self, state: &mut State) -> bool {
         let is_following = self.image.lock().source_end().is_some();
@@ -473,15 +448,23 @@ impl QueueGroups {
 
     pub(super) fn context(&self) -> Context {
         let Times { now: wall, trusted, jumped_to } = self.time.clock.times();
-        Context { now: self.time.moment(), wall, trusted, jumped_to, log_end: self.reader.last_stable() }
+        Context {
+            now: self.time.moment(),
+            wall,
+            trusted,
+            jumped_to,
+            log_end: self.reader.last_stable(),
+            memory: Supply::Enough,
+        }
     }
 
-    /// Returns the context of one queue, whose log may end beyond the last stable offset.
-    fn seen_by(&self, queue: &Queue, context: Context) -> Context {
-        match queue.config().reads_uncommitted() {
-            true => Context { log_end: *self.committed.borrow(), ..context },
-            false => context,
+    /// Returns the context of one queue, which has its own supply, and whose log may end beyond the last stable offset.
+    fn seen_by(&self, queue: &Queue, mut context: Context) -> Context {
+        context.memory = self.reader.memory.supply(queue.config().creator);
+        if queue.config().reads_uncommitted() {
+            context.log_end = *self.committed.borrow();
         }
+        context
     }
 
     pub(super) fn nonce(&self) -> Nonce {

@@ -26,6 +26,12 @@ pub enum QueueError {
     },
     #[error(transparent)]
     NoMemory(#[from] NoMemory),
+    /// The request was not carried out.
+    #[error(
+        "the queue groups of this user or topic have used up their share of memory; ack messages, drop dead letters or \
+         delete groups, or raise limits.memory_bytes"
+    )]
+    NoQueueMemory,
     /// The file of an idle log cannot be opened again. The request was not carried out.
     #[error("{reason}")]
     NotOpened {
@@ -70,7 +76,7 @@ impl QueueError {
             Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
             Self::Standby => ErrorCode::InvalidRequest,
             Self::Config { .. } => ErrorCode::InvalidConfig,
-            Self::TooManyGroups { .. } | Self::NoMemory(_) => ErrorCode::GroupLimit,
+            Self::TooManyGroups { .. } | Self::NoMemory(_) | Self::NoQueueMemory => ErrorCode::GroupLimit,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         }
     }

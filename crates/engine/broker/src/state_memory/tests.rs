@@ -1,5 +1,7 @@
 //! The shares of holders, and whose results give way.
 
+use highwater_groups::queue::Supply;
+
 use super::*;
 
 fn accounts<const N: usize>(users: [&str; N]) -> [Account; N] {
@@ -28,5 +30,21 @@ fn a_user_that_has_more_than_the_total_leaves_room_and_may_change_what_does_not_
 
 #[test]
 fn only_the_largest_are_cut() {
-    assert_eq!([9, 70, 110, 160].map(|room| results::level(vec![100, 10, 0, 50], room)), [3, 30, 50, usize::MAX]);
+    assert_eq!([9, 70, 110, 160].map(|room| eviction::level(vec![100, 10, 0, 50], room)), [3, 30, 50, usize::MAX]);
+}
+
+#[test]
+fn a_queue_beyond_the_share_of_its_creator_does_not_slow_down_the_other_readers_of_its_topic() {
+    let account = StateMemory::new(200 << 20).account(TopicHolder::User("owner".into()));
+    let mut modest = account.for_queue(None);
+    modest.set(10 << 20);
+    let mut greedy = account.for_queue(Some(7));
+    for (mebibytes, supply) in
+        [(39, Supply::Enough), (41, Supply::Short), (86, Supply::Exhausted), (150, Supply::Exhausted)]
+    {
+        greedy.set(mebibytes << 20);
+        assert_eq!([account.supply(Some(7)), account.supply(None)], [supply, Supply::Enough]);
+    }
+    drop(greedy);
+    assert_eq!(account.supply(Some(7)), Supply::Enough);
 }

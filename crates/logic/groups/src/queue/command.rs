@@ -13,13 +13,14 @@ use super::ids::{AckToken, Reason, WorkerId};
 use super::image::Mark;
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
+use super::supply::Supply;
 use super::terms::Terms;
 use crate::consumer::ids::{Moment, Ticket};
 use crate::transaction::Transaction;
 
 pub use error::{MoveError, SettleError, TooLarge};
 
-/// The time and the end of the log at one command.
+/// The time, the end of the log and the free memory at one command.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
     /// The current time on a monotonic clock, for leases and back-offs: a change of the wall clock neither shortens nor
@@ -33,6 +34,7 @@ pub struct Context {
     pub jumped_to: Option<Timestamp>,
     /// The first offset that is not committed yet.
     pub log_end: Offset,
+    pub memory: Supply,
 }
 
 /// A request to a queue.

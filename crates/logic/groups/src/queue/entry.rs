@@ -5,6 +5,7 @@ use highwater_types::{Timestamp, codes, message};
 
 use super::ids::{Reason, WorkerId};
 use super::limits;
+use super::memory::{ATTEMPT_BYTES, ENTRY_BYTES};
 
 /// One failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +22,11 @@ pub struct Attempt {
 }
 
 message! { Attempt { number = 1, worker = 2, started_at = 3, duration_ms = 4, reason = 5 } }
+
+impl Attempt {
+    /// The number of an attempt that counts, but that no journal takes.
+    pub(super) const UNRECORDED: u32 = 0;
+}
 
 /// The cause of a message's death.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +154,12 @@ impl Entry {
     /// Returns whether the message is dead.
     pub const fn is_dead(&self) -> bool {
         matches!(self.state, EntryState::Dead { .. })
+    }
+
+    /// Returns the memory that the entry takes.
+    pub(super) fn bytes(&self) -> usize {
+        let of_attempt = |it: &Attempt| ATTEMPT_BYTES + it.worker.as_str().len() + it.reason.as_str().len();
+        ENTRY_BYTES + self.journal.iter().map(of_attempt).sum::<usize>()
     }
 
     /// Returns the number of the next attempt.

@@ -33,6 +33,7 @@ mod inspect;
 mod keys;
 mod load;
 mod locks;
+mod memory;
 mod operate;
 mod pages;
 mod purge;

@@ -35,6 +35,11 @@ impl PriorityIndex {
         index
     }
 
+    /// Returns the memory that the index takes.
+    pub(super) fn bytes(&self) -> usize {
+        self.ranges.values().map(RangeSet::bytes).sum()
+    }
+
     /// Returns the offset up to which the log is indexed.
     pub const fn end(&self) -> Offset {
         self.end

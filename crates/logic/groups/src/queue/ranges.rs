@@ -14,6 +14,7 @@ use std::sync::Arc;
 use highwater_types::wire::{DecodeError, Field, Fields, put_bytes, put_number, take_number};
 use highwater_types::{Offset, OffsetRange};
 
+use super::memory::RANGE_BYTES;
 use crate::planted::{Bug, is_planted};
 
 const BLOCK_RANGES_MAX: usize = if cfg!(test) { 2 } else { 64 };
@@ -46,9 +47,14 @@ fn ranges_of<'a>((start, block): (&Offset, &'a Block)) -> impl Iterator<Item = O
 }
 
 impl RangeSet {
-    /// Returns the number of ranges, which determines the memory that the set takes.
+    /// Returns the number of ranges.
     pub const fn len(&self) -> usize {
         self.ranges
+    }
+
+    /// Returns the memory that the set takes.
+    pub const fn bytes(&self) -> usize {
+        self.ranges * RANGE_BYTES
     }
 
     pub const fn is_empty(&self) -> bool {

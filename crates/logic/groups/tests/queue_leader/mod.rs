@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, PriorityIndex, Queue, QueueConfig,
-    QueueRecord, QueuesImage, Reason, Reply, Scan, Ticket, Unreadable, record,
+    Answer, Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, PriorityIndex, Queue,
+    QueueConfig, QueueRecord, QueuesImage, Reason, Reply, Scan, Supply, Ticket, Unreadable, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -29,6 +29,7 @@ pub(crate) struct Leader {
     pub(crate) now_ms: u64,
     pub(crate) wall_ms: i64,
     pub(crate) log_end: u64,
+    pub(crate) memory: Supply,
     pub(crate) tickets: u64,
     entries: u64,
     /// Counts the leaders.
@@ -47,7 +48,7 @@ impl Leader {
 
     pub(crate) fn context(&self) -> Context {
         let (now, wall) = (Moment::new(self.now_ms), Timestamp::from_ms(self.wall_ms));
-        Context { now, wall, trusted: wall, jumped_to: None, log_end: offset(self.log_end) }
+        Context { now, wall, trusted: wall, jumped_to: None, log_end: offset(self.log_end), memory: self.memory }
     }
 
     pub(crate) fn queue(&self) -> &Queue {
@@ -85,6 +86,18 @@ impl Leader {
             }
             Some(leases.record_index(queue, context))
         })
+    }
+
+    /// Scans a log of plain messages, carries out a command, and returns its answer when all is committed.
+    pub(crate) fn ask(&mut self, command: Command) -> Answer {
+        let log: Vec<_> = (0..self.log_end).map(|number| Message::plain(offset(number))).collect();
+        while let Some(decision) = self.scan(|range| read(&log, range, |_| false)) {
+            self.propose(decision);
+        }
+        let (ticket, decision) = self.decide(command);
+        let mut replies = self.propose(decision);
+        replies.extend(std::iter::from_fn(|| self.commit()).flatten());
+        replies.into_iter().find(|reply| reply.to == ticket).unwrap().answer
     }
 
     pub(crate) fn record_delays(&mut self) -> Decision {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_broker::queues::{Activity, QueueError};
 use highwater_groups::queue::{
     self as engine, Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Moment, Nonce, QueueConfig,
-    QueueRecord, QueuesImage, Scan, Ticket, WorkerId,
+    QueueRecord, QueuesImage, Scan, Supply, Ticket, WorkerId,
 };
 use highwater_routing::message::Message;
 use highwater_runtime::admission::BytePermit;
@@ -22,6 +22,8 @@ use crate::{Result, locked};
 
 /// The longest wait for a deadline, because the wall clock may be changed.
 const TICK_MS_MAX: u64 = 1_000;
+/// Each message has a permit of its own.
+const SUPPLY: Supply = Supply::Enough;
 
 struct Kept {
     head: engine::Message,
@@ -53,7 +55,7 @@ impl MemoryQueue {
         let (group, worker, mut image) = (GroupId::new(name)?, WorkerId::new(name)?, QueuesImage::default());
         image.replay(&QueueRecord::create(group.clone(), config, Offset::ZERO)?);
         let Times { now: wall, trusted, jumped_to } = clock.times();
-        let context = Context { now: Moment::new(0), wall, trusted, jumped_to, log_end: Offset::ZERO };
+        let context = Context { now: Moment::new(0), wall, trusted, jumped_to, log_end: Offset::ZERO, memory: SUPPLY };
         let memory = Self(Arc::new(Mutex::new(Memory {
             clock: clock.clone(),
             group: group.clone(),
@@ -155,6 +157,6 @@ impl Memory {
         let elapsed = self.clock.instant().duration_since(self.started).as_millis();
         let now = Moment::new(u64::try_from(elapsed).unwrap_or(0));
         let Times { now: wall, trusted, jumped_to } = self.clock.times();
-        Context { now, wall, trusted, jumped_to, log_end: self.end }
+        Context { now, wall, trusted, jumped_to, log_end: self.end, memory: SUPPLY }
     }
 }

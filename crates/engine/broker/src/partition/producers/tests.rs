@@ -345,3 +345,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_eviction_spares_the_producers_that_were_active_last() {
+    let mut table = Producers::new(ProducerLimits::default());
+    for (at, (id, first)) in (0..).zip([(1, 0), (2, 0), (3, 0), (1, 1)]) {
+        table.apply(offset(at), &header(id, 0, first, 1, 0));
+    }
+    table.evict_to(table.bytes() - 1);
+    assert_eq!([1, 2, 3].map(|id| table.get(ProducerId::new(id)).is_some()), [true, false, true]);
+}

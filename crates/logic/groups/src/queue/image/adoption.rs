@@ -96,7 +96,7 @@ impl Queue {
         retained.retain(|offset| !self.is_done(offset));
         let mut by_offset = entries.by_offset;
         by_offset.retain(|offset, _| !self.is_done(*offset));
-        self.entries = Entries { dead: by_offset.values().filter(|entry| entry.is_dead()).count(), by_offset };
+        self.entries = Entries::new(by_offset);
         self.retained = retained;
     }
 

@@ -32,6 +32,13 @@ impl Endings {
         Self { unknown_below: offset, ..Self::default() }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        [&self.dropped, &self.cancelled, &self.expired, &self.trimmed, &self.skipped]
+            .into_iter()
+            .map(RangeSet::bytes)
+            .sum()
+    }
+
     /// Returns how a finished message ended.
     pub(super) fn of(&self, offset: Offset) -> Ending {
         let sets = [

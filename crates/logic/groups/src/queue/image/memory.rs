@@ -1,15 +1,23 @@
 //! The memory of those parts of the image that count against the budgets of a node.
 
-use super::QueuesImage;
+use super::{Queue, QueuesImage};
+use crate::queue::RangeSet;
 use crate::queue::amendment::Amendment;
+use crate::queue::memory::{QUEUE_BYTES, RECORD_BYTES, SPAN_BYTES};
 
-/// What a retained record takes in memory beside its bytes.
-const RECORD_OVERHEAD_BYTES: usize = 128;
+impl Queue {
+    /// Returns the memory of all but the retained records.
+    pub fn bytes(&self) -> usize {
+        let copies: usize = self.copies.values().map(RangeSet::bytes).sum();
+        let ranges = self.done.bytes() + self.endings.bytes() + self.priorities.bytes() + copies;
+        QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES
+    }
+}
 
 impl QueuesImage {
     /// Returns the memory of the notes and of the retained records.
     pub fn kept_bytes(&self) -> usize {
-        let retained = self.queues.values().map(|it| it.retained.bytes + it.retained.len() * RECORD_OVERHEAD_BYTES);
+        let retained = self.queues.values().map(|it| it.retained.bytes + it.retained.len() * RECORD_BYTES);
         self.notes.bytes() + retained.sum::<usize>()
     }
 

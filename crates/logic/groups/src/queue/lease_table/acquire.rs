@@ -127,7 +127,7 @@ impl LeaseTable {
             return Err(Stall::DeadFull);
         }
         let permit = self.breaker.permits(view.queue, view.now()).map_err(Stall::Paused)?;
-        let of_group = config.in_flight_max.saturating_sub(self.slots.leased());
+        let of_group = view.in_flight_max().saturating_sub(self.slots.leased());
         let of_worker = config.worker_in_flight_max.saturating_sub(in_flight);
         let room = if of_group <= of_worker { (of_group, Stall::GroupCap) } else { (of_worker, Stall::WorkerCap) };
         Ok((room, permit))

@@ -64,6 +64,14 @@ impl Assignments {
         self.holders.is_empty() && self.messages.is_empty()
     }
 
+    pub(super) fn assignees_count(&self) -> usize {
+        self.holders.len()
+    }
+
+    pub(super) fn has_assignee(&self, name: &WorkerId) -> bool {
+        self.holders.contains_key(name)
+    }
+
     /// Notes when an assignee has asked, and when it has got messages. Returns whether it is new.
     pub(super) fn note(&mut self, name: &WorkerId, asked_at: Time, served_at: Option<Time>) -> bool {
         if let Some(holder) = self.holders.get_mut(name) {

@@ -23,7 +23,7 @@ use crate::queue::record::Change;
 
 #[derive(Debug)]
 pub(super) struct Backlog {
-    unscanned: PriorityIndex,
+    pub(super) unscanned: PriorityIndex,
     /// The end of the last range that was scanned ahead.
     pub(super) scanned_to: Offset,
     /// The reading that a new leader would have to repeat, in offsets and in bytes.
@@ -63,9 +63,8 @@ impl LeaseTable {
         for priority in self.highest_priority().descending() {
             ready += self.ready.count(priority);
             // Messages that are done out of order take room in the window. Each priority leaves some to higher ones.
-            let room =
-                view.config().entries_max.saturating_mul(usize::from(priority.min(Priority::MAX).get()) + 11) / 20;
-            if ready.saturating_mul(2) > view.config().look_ahead || self.weight(view) >= room {
+            let room = view.entries_max().saturating_mul(usize::from(priority.min(Priority::MAX).get()) + 11) / 20;
+            if ready.saturating_mul(2) > view.look_ahead() || self.weight(view) >= room {
                 return None;
             }
             let offsets_max = u64::try_from(room - self.weight(view)).unwrap_or(u64::MAX);
@@ -135,7 +134,7 @@ impl LeaseTable {
 
     /// Returns whether scanning in order has stopped before the end of the log because the look-ahead is full.
     fn has_backlog(&self, view: View<'_>) -> bool {
-        self.order != Order::Partition && self.ready_count().saturating_mul(2) > view.config().look_ahead
+        self.order != Order::Partition && self.ready_count().saturating_mul(2) > view.look_ahead()
     }
 
     /// Returns the first offsets beyond the cursor that may hold open messages of a priority.

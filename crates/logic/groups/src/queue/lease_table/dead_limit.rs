@@ -5,12 +5,18 @@ use highwater_types::{Offset, OffsetRange};
 use super::LeaseTable;
 use super::step::{Step, View};
 use crate::queue::entry::DropCause;
-use crate::queue::limits;
+use crate::queue::{Supply, limits};
 
 impl View<'_> {
     /// Returns whether the queue delivers nothing until dead messages are redriven or dropped.
     pub(super) fn is_dead_full(&self) -> bool {
-        self.is_at_dead_limit() && !self.config().is_share_group()
+        (self.is_at_dead_limit() && !self.config().is_share_group()) || self.lacks_memory_for_dead()
+    }
+
+    /// While most entries are retries, delivery goes on, because only that frees their memory.
+    fn lacks_memory_for_dead(&self) -> bool {
+        let dead = self.queue.dead_count();
+        self.lacks_memory() && dead >= Supply::ALLOWANCE + (self.queue.entries_count() - dead)
     }
 
     fn is_at_dead_limit(&self) -> bool {

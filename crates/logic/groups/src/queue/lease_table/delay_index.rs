@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::{Offset, OffsetRange, Timestamp};
 
+use crate::queue::memory::SPAN_BYTES;
 use crate::queue::ranges::RangeSet;
 
 /// The cost at which a span is full. All of it is read when one of its messages is due. Costs are in bytes.
@@ -44,6 +45,10 @@ impl DelayIndex {
 
     pub(super) const fn offsets(&self) -> &RangeSet {
         &self.offsets
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.offsets.bytes() + self.spans.len() * 2 * SPAN_BYTES
     }
 
     pub(super) fn next_due(&self) -> Option<Timestamp> {

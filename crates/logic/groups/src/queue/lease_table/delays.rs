@@ -26,7 +26,7 @@ use crate::queue::record::Change;
 impl View<'_> {
     /// Returns how many delayed messages may have slots outside the window.
     pub(super) fn delayed_slots_max(&self) -> usize {
-        if self.config().delays_keep_order { 0 } else { limits::DELAYED_SOON_MAX.min(self.config().entries_max / 4) }
+        if self.config().delays_keep_order { 0 } else { limits::DELAYED_SOON_MAX.min(self.entries_max() / 4) }
     }
 }
 

@@ -56,7 +56,7 @@ impl LeaseTable {
         } else if view.is_dead_full() {
             Some(Obstacle::DeadFull)
         } else if ready > 0 {
-            let is_at_limit = self.slots.leased() >= view.config().in_flight_max;
+            let is_at_limit = self.slots.leased() >= view.in_flight_max();
             Some(if is_at_limit { Obstacle::InFlight } else { Obstacle::Workers })
         } else if let Some(wanted) = self.next_scan(view.queue, view.context) {
             Some(Obstacle::Unread(wanted.start))

@@ -12,7 +12,7 @@ impl LeaseTable {
     /// Takes at most half of the window, in which a replayed message has both a slot and an entry.
     pub(super) fn replay(&mut self, step: &mut Step<'_>, ticket: Ticket, offsets: &[Offset]) {
         let queue = step.view.queue;
-        let open_max = limits::REPLAYED_OPEN_MAX.min(queue.config().entries_max.div_ceil(4));
+        let open_max = limits::REPLAYED_OPEN_MAX.min(step.view.entries_max().div_ceil(4));
         let open = queue.entries_count() - queue.dead_count() + self.locked.len();
         // The record would otherwise apply to the queue that begins with a restart.
         let room = if self.is_deleted { 0 } else { open_max.saturating_sub(open).min(limits::REQUEST_DEAD_MAX) };

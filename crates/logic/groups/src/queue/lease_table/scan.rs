@@ -52,17 +52,13 @@ impl LeaseTable {
     /// wait for a backlog.
     fn round_limit(&self, view: View<'_>, start: Offset) -> usize {
         let ready = if start < self.claimed_end { 0 } else { self.ready_count() };
-        let has_enough = ready > view.config().look_ahead + view.delayed_slots_max();
+        let has_enough = ready > view.look_ahead() + view.delayed_slots_max();
         if has_enough || view.is_dead_full() || self.next_expired(view).is_some() {
             return 0;
         }
         // Delayed slots wait for the end of the round, so they must not keep it from ending.
         let reserve = Self::reserve(view).saturating_sub(self.slots.len() - self.delivery_times.len());
-        if self.is_full(view) {
-            reserve
-        } else {
-            view.config().entries_max.saturating_sub(self.weight(view)).max(reserve)
-        }
+        if self.is_full(view) { reserve } else { view.entries_max().saturating_sub(self.weight(view)).max(reserve) }
     }
 
     /// Returns whether all messages before `end` are scanned.
@@ -73,15 +69,15 @@ impl LeaseTable {
     /// Returns how many messages may be scanned now. Scanning starts when half of the look-ahead is used up, refills
     /// it, and stops at the limit of the window.
     fn scan_limit(&self, view: View<'_>) -> usize {
-        let ([ready, ..], look_ahead) = (self.slots.counts, view.config().look_ahead);
-        let ready = if self.cursor < self.claimed_end { 0 } else { ready };
+        let look_ahead = view.look_ahead();
+        let ready = if self.cursor < self.claimed_end { 0 } else { self.ready_count() };
         // At the limit of dead messages nothing is delivered, and scanning could find unreadable messages, which are
         // dead too.
         if ready.saturating_mul(2) > look_ahead || view.is_dead_full() || self.is_full(view) {
             return 0;
         }
         let reserve = Self::reserve(view).saturating_sub(self.slots_in_window(view));
-        let of_window = view.config().entries_max.saturating_sub(self.weight(view)).max(reserve);
+        let of_window = view.entries_max().saturating_sub(self.weight(view)).max(reserve);
         of_window.min(look_ahead - ready)
     }
 
@@ -171,8 +167,7 @@ impl LeaseTable {
             duration_ms: 0,
             reason: Reason::new(&format!("its record cannot be read: {}", unreadable.reason)),
         };
-        let cause = DeathCause::Rejected;
-        step.record(Change::Died { offset, attempts, cause, at, attempt: Some(attempt) });
+        step.record_death(offset, attempts, DeathCause::Rejected, attempt);
     }
 
     /// Returns how many messages are neither done nor dead and not scanned yet.
@@ -191,7 +186,11 @@ impl LeaseTable {
     /// Returns whether the window is full. A reserve of messages may always be scanned, because only acks of scanned
     /// messages merge the ranges of done ones.
     pub(super) fn is_full(&self, view: View<'_>) -> bool {
-        let entries_max = view.config().entries_max;
+        // Delayed messages on disk take no room in the window, but scattered ones do take memory.
+        if view.lacks_memory() && self.delayed_on_disk().len() > limits::DELAYED_SLOTS_MAX {
+            return true;
+        }
+        let entries_max = view.entries_max();
         let least = limits::SCAN_OFFSETS_MIN.min(entries_max / 8);
         self.weight(view).saturating_add(least) >= entries_max && self.slots_in_window(view) >= Self::reserve(view)
     }
@@ -210,7 +209,7 @@ impl LeaseTable {
     }
 
     fn reserve(view: View<'_>) -> usize {
-        limits::SLOTS_MIN.min(view.config().entries_max / 2).max(1)
+        limits::SLOTS_MIN.min(view.entries_max() / 2).max(1)
     }
 }
 

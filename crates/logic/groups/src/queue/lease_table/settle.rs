@@ -227,12 +227,13 @@ impl LeaseTable {
         self.lock(lease, false, view.now().plus_ms(after_ms.unwrap_or(0)));
         let settled = if let Some(after_ms) = after_ms {
             let retry_at = view.wall().plus_ms(after_ms);
+            let attempt = view.affordable(attempt, entry.is_none_or(|entry| entry.journal.is_empty()));
             step.record(Change::Failed { offset, attempts, retry_at, attempt });
             Settled::WillRetry { attempts, after_ms }
         } else {
             let is_rejected = matches!(failure, Failure::Rejected);
             let cause = if is_rejected { DeathCause::Rejected } else { DeathCause::AttemptsSpent };
-            step.record(Change::Died { offset, attempts, cause, at: view.wall(), attempt: Some(attempt) });
+            step.record_death(offset, attempts, cause, attempt);
             Settled::Dead { cause }
         };
         match failure {

@@ -5,7 +5,7 @@ use highwater_types::{Offset, Timestamp};
 use crate::consumer::ids::{GroupId, Moment, Ticket};
 use crate::queue::command::{Answer, Context, Decision, Reply};
 use crate::queue::config::QueueConfig;
-use crate::queue::entry::DropCause;
+use crate::queue::entry::{Attempt, DeathCause, DropCause};
 use crate::queue::image::Queue;
 use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, QueueRecord};
@@ -58,6 +58,13 @@ impl<'a> Step<'a> {
     /// Adds a record.
     pub(super) fn record(&mut self, change: Change) {
         self.decision.records.push(QueueRecord { group: self.group.clone(), change });
+    }
+
+    /// Records that a message has died of an attempt.
+    pub(super) fn record_death(&mut self, offset: Offset, attempts: u32, cause: DeathCause, attempt: Attempt) {
+        let is_first = self.view.queue.entry(offset).is_none_or(|entry| !entry.is_redriven);
+        let attempt = Some(self.view.affordable(attempt, is_first));
+        self.record(Change::Died { offset, attempts, cause, at: self.view.wall(), attempt });
     }
 
     pub(super) const fn has_records(&self) -> bool {

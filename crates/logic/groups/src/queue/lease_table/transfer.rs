@@ -9,7 +9,7 @@ use super::assignments::{Message, before};
 use super::settle::ActiveLease;
 use super::step::Step;
 use crate::queue::assignment::{Assigned, Count, Reassigned, Selection, Transfer};
-use crate::queue::{Change, DeathCause, Entry, Moment, Reason, limits};
+use crate::queue::{DeathCause, Entry, Moment, Reason, limits};
 
 /// How many candidates [`Selection::From`] looks at for each message that is wanted.
 const CANDIDATES_PER_MESSAGE: usize = 10;
@@ -120,7 +120,6 @@ impl LeaseTable {
         let number = step.view.queue.entry(offset).map_or(1, Entry::next_number).max(attempts);
         let attempt = self.attempt(step, lease, number, Reason::new("the message was not acked"));
         self.lock(lease, false, Moment::default());
-        let (cause, at) = (DeathCause::AttemptsSpent, step.view.wall());
-        step.record(Change::Died { offset, attempts, cause, at, attempt: Some(attempt) });
+        step.record_death(offset, attempts, DeathCause::AttemptsSpent, attempt);
     }
 }

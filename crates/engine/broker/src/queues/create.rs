@@ -1,0 +1,44 @@
+//! Decides whether a partition has room for another queue group.
+
+use highwater_groups::queue::{GroupId, QueueConfig, QueueRecord, Supply};
+use highwater_types::Offset;
+
+use super::decider::{QueueGroups, State};
+use super::error::QueueError;
+
+/// The most queue groups of one topic; each of them reads the log separately.
+const GROUPS_MAX: usize = 320;
+
+/// The most of them that have the same creator, or none.
+const GROUPS_SHARE: usize = 256;
+
+impl QueueGroups {
+    /// Returns the record that creates a queue group; `None` if the group exists, which then stays unchanged.
+    pub(super) fn create(
+        &self,
+        state: &State,
+        group: GroupId,
+        config: QueueConfig,
+        start: Offset,
+    ) -> Result<Option<QueueRecord>, QueueError> {
+        let image = self.image.lock();
+        if image.queue(&group).is_some() {
+            return Ok(None);
+        }
+        let coming = state.creating.iter().filter(|(name, _)| **name != group && image.queue(name).is_none());
+        let existing = image.queues().map(|(_, queue)| queue.config().creator);
+        let creators: Vec<Option<u64>> = existing.chain(coming.map(|(_, creator)| *creator)).collect();
+        let own = creators.iter().filter(|creator| **creator == config.creator).count();
+        if own >= GROUPS_SHARE {
+            return Err(QueueError::TooManyGroups { max: GROUPS_SHARE, whose: "for one user" });
+        }
+        if creators.len() >= GROUPS_MAX {
+            return Err(QueueError::TooManyGroups { max: GROUPS_MAX, whose: "in all" });
+        }
+        if self.reader.memory.supply(config.creator) == Supply::Exhausted {
+            return Err(QueueError::NoQueueMemory);
+        }
+        let record = QueueRecord::create(group, config, start);
+        record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })
+    }
+}
