@@ -57,8 +57,6 @@ pub struct Demand<'a> {
     pub tag: Tag,
     /// The virtual host for which the user needs a permission.
     pub vhost: Option<&'a str>,
-    /// True if the tag `monitoring` reaches all virtual hosts here.
-    pub is_monitored: bool,
     pub intent: Option<Intent<'a>>,
     /// The action in the audit, if the body is going to alter the cluster.
     pub alteration: Option<&'static str>,
@@ -74,7 +72,8 @@ impl Reach {
     }
 
     fn of(image: &MetadataImage, user: &User, demand: &Demand<'_>) -> Self {
-        if demand.is_monitored && Tag::Monitoring.is_of(user) {
+        // Unlike in RabbitMQ, a monitor needs no permissions, because those of release 0.4.0 have none.
+        if Tag::Monitoring.is_of(user) {
             return Self(None);
         }
         let mut vhosts = demand.vhost.map_or_else(|| image.topology().vhosts().collect(), |vhost| vec![vhost]);

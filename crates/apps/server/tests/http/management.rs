@@ -252,9 +252,8 @@ async fn tags_decide_about_each_route_unless_the_user_has_rules() {
     for (paths, statuses) in [
         ("overview connections user-limits policies/shop operator-policies queues/shop/mail", [200, 200, 200]),
         ("policies/shop/ttl parameters global-parameters", [401, 200, 401]),
-        ("nodes vhost-limits/%2F", [401, 401, 200]),
+        ("nodes vhost-limits/%2F queues/%2F exchanges/%2F vhosts/%2F/connections", [401, 401, 200]),
         ("users permissions topic-permissions definitions/shop vhosts/shop operator-policies/shop/a", [401, 401, 401]),
-        ("queues/%2F exchanges/%2F vhosts/%2F/connections aliveness-test/%2F", [401, 401, 401]),
     ] {
         for path in paths.split(' ') {
             for (user, status) in users.iter().zip(statuses) {
@@ -265,12 +264,13 @@ async fn tags_decide_about_each_route_unless_the_user_has_rules() {
     let [manager, _, monitor] = &users;
     assert_eq!(each(&manager.get("/api/vhosts").await.is(200), "name"), json!(["shop"]));
     assert_eq!(each(&monitor.get("/api/vhosts").await.is(200), "name"), json!(["/", "shop"]));
-    assert_eq!(each(&monitor.get("/api/queues").await.is(200), "name"), json!(["mail"]));
+    assert_eq!(each(&manager.get("/api/queues").await.is(200), "name"), json!(["mail"]));
+    assert_eq!(each(&monitor.get("/api/queues").await.is(200), "name"), json!(["other", "mail"]));
     assert_eq!(monitor.get("/console/users").await.status, 403);
 
     let seeing = AccessRule::allow("monitoring", Operation::Describe, ResourceKind::Cluster, "kafka-cluster");
     rules.add_rules(vec![seeing]).await.unwrap();
-    for path in ["/api/users", DEFINITIONS, "/api/queues/%2F/other"] {
+    for path in ["/api/users", DEFINITIONS] {
         monitor.get(path).await.is(200);
     }
     fixture.http().as_user("no-rule").get("/api/nodes").await.is(200);

@@ -6,13 +6,7 @@ use highwater_service::management::{Demand, Intent, Tag};
 use super::exchanges::name_of;
 
 pub(super) fn of<'a>(method: &str, path: &[&'a str]) -> Demand<'a> {
-    Demand {
-        tag: tag(path),
-        vhost: vhost(path),
-        is_monitored: matches!(path, ["overview" | "vhosts"] | ["vhost-limits", ..]),
-        intent: intent(method, path),
-        alteration: alteration(method, path),
-    }
+    Demand { tag: tag(path), vhost: vhost(path), intent: intent(method, path), alteration: alteration(method, path) }
 }
 
 fn tag(path: &[&str]) -> Tag {
