@@ -90,7 +90,10 @@ impl Client {
         if bytes <= UNCOUNTED_DECODED_BYTES_MAX || self.0.is_of_cluster() {
             return Ok(None);
         }
-        Ok(Some(self.budget(Budget::DecodedRequests).acquire(bytes.min(highwater_json::TREE_BYTES_MAX)).await?))
+        let permit = self.budget(Budget::DecodedRequests).acquire(bytes.min(highwater_json::TREE_BYTES_MAX)).await?;
+        // Large requests that never wait would otherwise all run before the thread reads its sockets again.
+        tokio::task::yield_now().await;
+        Ok(Some(permit))
     }
 
     /// Takes the memory of a decoded request that may wait for long.

@@ -4,6 +4,7 @@ use highwater_service::Decoded;
 use highwater_service::RuleFilter;
 use highwater_types::access::{ANY, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
+use tokio::task::coop::consume_budget;
 
 use super::call::Call;
 use super::context::Context;
@@ -49,6 +50,7 @@ pub(super) async fn create(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut results = Vec::with_capacity(rules.len());
     for rule in rules {
+        consume_budget().await;
         let (rules, fault) = decoded(rule.rule().map(|rule| vec![rule]), context);
         results.push(context.client.add_access_rules(rules).await.map_err(|failure| fault.of_cluster(failure)));
     }
@@ -67,6 +69,7 @@ pub(super) async fn delete(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut results = Vec::with_capacity(filters.len());
     for filter in filters {
+        consume_budget().await;
         let (filter, fault) = decoded(filter.filter(), context);
         results.push(context.client.remove_selected_rules(filter).await.map_err(|failure| fault.of_cluster(failure)));
     }

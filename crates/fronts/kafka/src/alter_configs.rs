@@ -6,6 +6,7 @@ use std::collections::HashSet;
 
 use highwater_proto::v1;
 use highwater_service::topics::{GroupSetting, Setting, SettingEdit, TopicChange, check_name};
+use tokio::task::coop::consume_budget;
 
 use super::call::Call;
 use super::context::Context;
@@ -36,11 +37,16 @@ pub(super) struct Change {
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
-    let resources = call.body.structs(|body| {
+    let requested = call.body.structs(|body| {
         let (kind, name) = (body.i8()?, body.text()?);
         let settings = body.structs(|body| Ok((body.text()?, body.nullable_text()?)))?;
-        Ok(Resource { kind, name, change: whole(kind, settings) })
+        Ok((kind, name, settings))
     })?;
+    let mut resources = Vec::with_capacity(requested.len());
+    for (kind, name, settings) in requested {
+        consume_budget().await;
+        resources.push(Resource { kind, name, change: whole(kind, settings) });
+    }
     alter(call, resources, context).await
 }
 
@@ -83,6 +89,7 @@ pub(super) async fn alter(
     let repeated = take_repeated(&mut resources, |resource| (resource.kind, resource.name.clone()));
     let (mut named, mut changes) = (Vec::with_capacity(resources.len()), Vec::new());
     for Resource { kind, name, change } in resources {
+        consume_budget().await;
         if kind == GROUP {
             let altered = group_configs::alter(&name, change, is_validate_only, context).await;
             named.push((kind, name, altered.map(|()| None)));

@@ -147,7 +147,11 @@ async fn accept(
             if call.api != Api::ApiVersions {
                 let context = Context { client, front: Arc::clone(front) };
                 if context.client.is_turned_away() {
-                    let body = if call.api == Api::Metadata { metadata::directions(call, &context)? } else { None };
+                    let body = if call.api == Api::Metadata {
+                        Box::pin(metadata::directions(call, &context)).await?
+                    } else {
+                        None
+                    };
                     return Ok(body.map(|body| Pending::Ready(envelope.seal(body))));
                 }
                 let pending = dispatch::accept(call, frame.permit, &context, sessions).await?;

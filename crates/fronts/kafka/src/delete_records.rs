@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::task::coop::consume_budget;
+
 use super::call::Call;
 use super::context::Context;
 use super::error::{Refusal, code_of};
@@ -25,6 +27,7 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     for (topic, partitions) in topics {
         let mut of_topic = Vec::with_capacity(partitions.len());
         for (partition, offset) in partitions {
+            consume_budget().await;
             let below = Some(offset).filter(|offset| *offset != HIGH_WATERMARK);
             let log_start = context.client.delete_records(&topic, partition, below, deadline).await;
             of_topic.push((partition, log_start.map_err(Refusal::from)));

@@ -2,6 +2,7 @@
 
 use highwater_service::topics;
 use highwater_types::TopicId;
+use tokio::task::coop::consume_budget;
 
 use super::call::Call;
 use super::context::Context;
@@ -24,6 +25,7 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let repeated = take_repeated(&mut topics, TopicKey::clone);
     let mut results = Vec::with_capacity(topics.len());
     for mut topic in topics {
+        consume_budget().await;
         let deleted = delete(&mut topic, context).await;
         results.push((topic, deleted));
     }

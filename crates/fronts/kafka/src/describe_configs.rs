@@ -80,19 +80,20 @@ impl Kind {
     }
 }
 
-pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
     let (resources, is_documented) = read(&mut call.body, version)?;
     let mut body = call.writer();
     body.i32(0);
-    body.structs(resources, |body, resource| {
+    body.structs_in_turns(resources, |body, resource| {
         let found = find(&resource, context);
         body.i16(code_of(&found));
         body.nullable_text(message_of(&found));
         body.i8(resource.kind);
         body.text(&resource.name);
         body.structs(found.unwrap_or_default(), |body, entry| write(body, version, &entry, is_documented));
-    });
+    })
+    .await;
     body.tags();
     Ok(body)
 }

@@ -43,7 +43,7 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let view = View::of(partitions, call.listener.as_deref(), context).await;
     let mut body = call.writer();
     body.i32(0);
-    body.structs(parts, |body, part| write(body, &part, &view, context));
+    body.structs_in_turns(parts, |body, part| write(body, &part, &view, context)).await;
     match next {
         None => body.i8(-1),
         Some(next) => {

@@ -136,7 +136,7 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::DescribeAcls => ready(acls::describe(call, context)),
         Api::CreateAcls => Box::pin(acls::create(call, context)),
         Api::DeleteAcls => Box::pin(acls::delete(call, context)),
-        Api::DescribeConfigs => ready(describe_configs::answer(call, context)),
+        Api::DescribeConfigs => Box::pin(describe_configs::answer(call, context)),
         Api::AlterConfigs => Box::pin(alter_configs::answer(call, context)),
         Api::IncrementalAlterConfigs => Box::pin(incremental_alter_configs::answer(call, context)),
         Api::DescribeLogDirs => ready(describe_log_dirs::answer(call, context)),

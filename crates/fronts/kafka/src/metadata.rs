@@ -45,13 +45,13 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let results = find(request, context).await;
     let view = View::of(partitions_of(&results), call.listener.as_deref(), context).await;
     let page = Page { version: call.version, view, has_operations, context };
-    Ok(page.write(call.writer(), &results))
+    Ok(page.write(call.writer(), results).await)
 }
 
 /// Answers for a node that is cut off from its cluster: lists the other nodes, so that a client that knew only this one
 /// can go there, and says nothing about topics. A request for all topics gets no answer, because clients would take an
 /// empty list to mean that their topics were deleted.
-pub(super) fn directions(mut call: Call, context: &Context) -> Result<Option<Writer>, Malformed> {
+pub(super) async fn directions(mut call: Call, context: &Context) -> Result<Option<Writer>, Malformed> {
     let Some(keys) = read(&mut call.body, call.version)?.topics else { return Ok(None) };
     let unknown = |key| TopicResult { key, found: Err(Refusal::new(KafkaCode::LEADER_NOT_AVAILABLE, "")) };
     let results: Vec<TopicResult> = keys.into_iter().map(unknown).collect();
@@ -63,7 +63,7 @@ pub(super) fn directions(mut call: Call, context: &Context) -> Result<Option<Wri
     brokers.iter_mut().for_each(|broker| broker.is_fenced = false);
     let view = View { brokers, cluster, leaders: Leaders::new() };
     let page = Page { version: call.version, view, has_operations: (false, false), context };
-    Ok(Some(page.write(call.writer(), &results)))
+    Ok(Some(page.write(call.writer(), results).await))
 }
 
 fn partitions_of(results: &[TopicResult]) -> Vec<TopicPartition> {
@@ -162,7 +162,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn write(&self, mut body: Writer, results: &[TopicResult]) -> Writer {
+    async fn write(&self, mut body: Writer, results: Vec<TopicResult>) -> Writer {
         let version = self.version;
         if version >= 3 {
             body.i32(0);
@@ -182,7 +182,7 @@ impl Page<'_> {
         if version >= 1 {
             body.i32(self.view.cluster.controller.map_or(-1, node_number));
         }
-        body.structs(results, |body, result| self.write_topic(body, result));
+        body.structs_in_turns(results, |body, result| self.write_topic(body, &result)).await;
         if (8..=10).contains(&version) {
             body.i32(of_cluster(self.has_operations.0, self.context));
         }

@@ -2,6 +2,7 @@
 
 use highwater_service::quotas::{LimitChange, kind_of};
 use highwater_types::QuotaEntity;
+use tokio::task::coop::consume_budget;
 
 use super::call::Call;
 use super::context::Context;
@@ -92,6 +93,7 @@ pub(super) async fn alter(mut call: Call, context: &Context) -> Result<Writer, M
     call.body.tags()?;
     let mut results = Vec::with_capacity(alterations.len());
     for Alteration { entity, changes } in alterations {
+        consume_budget().await;
         let mut known = QuotaEntity::default();
         let (changes, fault) = Fault::split(fill(&mut known, &entity).and_then(|()| changes_of(changes)));
         let altered = context.client.change_quota(known, changes, is_validate_only).await;

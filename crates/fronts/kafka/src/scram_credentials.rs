@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use highwater_service::login::{Mechanism, ScramCredential};
+use tokio::task::coop::consume_budget;
 
 use super::call::Call;
 use super::context::Context;
@@ -65,11 +66,13 @@ pub(super) async fn alter(mut call: Call, context: &Context) -> Result<Writer, M
     call.body.tags()?;
     let mut results: BTreeMap<String, Result<(), Refusal>> = BTreeMap::new();
     for (name, number) in deletions {
+        consume_budget().await;
         let (mechanism, fault) = Fault::split(mechanism_of(number));
         let deleted = context.client.delete_scram_credential(&name, mechanism).await;
         note(&mut results, name, deleted.map_err(|failure| fault.of_cluster(failure)));
     }
     for (name, number, iterations, salt, salted_password) in changes {
+        consume_budget().await;
         let iterations = u32::try_from(iterations).unwrap_or(0);
         let credential = |mechanism| ScramCredential { mechanism, iterations, salt, salted_password };
         let (credential, fault) = Fault::split(mechanism_of(number).map(credential));

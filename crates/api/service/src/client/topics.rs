@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, Topic};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Operation, TopicId, TopicPartition};
+use tokio::task::coop::consume_budget;
 
 use super::Client;
 use crate::topics::{
@@ -60,6 +61,7 @@ impl Client {
         Box::pin(async move {
             let (mut results, mut added) = (Vec::with_capacity(topics.len()), Vec::new());
             for topic in topics {
+                consume_budget().await;
                 let exists = !topic.request.validate_only;
                 let created = self.create_one(topic).await;
                 added.extend(created.iter().filter(|_| exists).flat_map(|topic| partitions_of(topic)));
@@ -86,6 +88,7 @@ impl Client {
         Box::pin(async move {
             let (mut results, mut added) = (Vec::with_capacity(names.len()), Vec::new());
             for name in names {
+                consume_budget().await;
                 let mut found = self.0.permitted_topic("find_or_create_topics", Operation::Describe, &name);
                 if found.as_ref().is_err_and(|failure| failure.code == ErrorCode::UnknownTopic) {
                     found = self.create_missing(&name).await;
@@ -159,6 +162,7 @@ impl Client {
         Box::pin(async move {
             let (mut results, mut added) = (Vec::with_capacity(changes.len()), Vec::new());
             for change in changes {
+                consume_budget().await;
                 let mut altered = self.alter_one(change).await;
                 altered.iter_mut().for_each(|(_, partitions)| added.append(partitions));
                 results.push(altered);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use highwater_notation::json::check_depth;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
+use highwater_runtime::blocking;
 use highwater_service::TRACEPARENT;
 use highwater_service::{Publish, Published};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, TTL};
@@ -24,6 +25,8 @@ use crate::message::{new_header, parse_header};
 use crate::problem::{Problem, Result};
 use crate::value::{self, CONTENT_TYPE};
 
+/// A larger batch is parsed on another thread, because it can take a tenth of a second and more.
+const INLINE_BATCH_BYTES_MAX: usize = 4 << 20;
 /// What `curl -d` calls every body.
 const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -179,8 +182,12 @@ pub(super) async fn publish_batch(
 ) -> Result<(StatusCode, Json<BatchResults>)> {
     let (head, body) = request.into_parts();
     let (body, permit) = read_body(&client, &topic, body).await?;
-    let messages = batch::records(&head, &body, &trace_headers(&head.headers)?)?;
+    let trace = trace_headers(&head.headers)?;
     let idempotency_key = idempotency_key(&head.headers)?;
+    let is_large = body.len() > INLINE_BATCH_BYTES_MAX;
+    // The permit goes along, because the work goes on if the client leaves.
+    let read = move || batch::records(&head, &body, &trace).map(|messages| (messages, permit));
+    let (messages, permit) = if is_large { blocking(read).await.map_err(Problem::internal)?? } else { read()? };
     let outcomes = client.publish(Publish { topic, messages, idempotency_key, permit }).await?;
     let outcomes: Vec<Result<_>> = outcomes.into_iter().map(|outcome| Ok(outcome?)).collect();
     let status = Problem::status_of_many(StatusCode::CREATED, outcomes.iter().map(|outcome| outcome.as_ref().err()))?;

@@ -3,6 +3,7 @@
 use futures_util::future::BoxFuture;
 use highwater_service::{Client, ConsumerGroup, ConsumerMember, Rejection};
 use highwater_types::{PartitionId, TopicId, TopicName};
+use tokio::task::coop::consume_budget;
 
 use super::write_ids;
 use crate::call::Call;
@@ -31,6 +32,7 @@ pub(crate) async fn answer_with(
     call.body.tags()?;
     let mut results = Vec::with_capacity(groups.len());
     for group in &groups {
+        consume_budget().await;
         results.push((group, describe(&context.client, group).await.map_err(rejected)));
     }
     let mut body = call.writer();

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tokio::task::coop::consume_budget;
+
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::code_of;
@@ -15,6 +17,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let groups: BTreeSet<String> = groups.into_iter().collect();
     let mut results = Vec::with_capacity(groups.len());
     for group in groups {
+        consume_budget().await;
         let deleted = context.client.delete_coordinated_group(&group).await.map_err(rejected);
         results.push((group, deleted));
     }

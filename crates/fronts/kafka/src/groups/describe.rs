@@ -2,6 +2,7 @@
 
 use highwater_service::{GroupMember, GroupMembers};
 use highwater_types::ErrorCode;
+use tokio::task::coop::consume_budget;
 
 use super::write_ids;
 use crate::call::Call;
@@ -25,6 +26,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut results = Vec::with_capacity(groups.len());
     for group in groups {
+        consume_budget().await;
         let found = describe(&group, version, context).await;
         results.push((group, found));
     }

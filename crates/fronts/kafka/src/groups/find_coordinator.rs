@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
 use crate::call::Call;
@@ -25,6 +26,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let mut results = Vec::with_capacity(keys.len());
     let deadline = context.client.clock().instant() + ELECTION_TIMEOUT;
     for key in keys {
+        consume_budget().await;
         let found = find(kind, &key, call.listener.as_deref(), deadline, context).await;
         let found = found.map_err(|refusal| Refusal { code: refusal.code.in_find_coordinator(), ..refusal });
         results.push((key, found));

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_service::{GroupFetch, GroupOffsets, MemberIds, Membership};
 use highwater_types::LeaderEpoch;
+use tokio::task::coop::consume_budget;
 
 use crate::call::Call;
 use crate::context::Context;
@@ -18,6 +19,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let (groups, needs_stable) = read(&mut call.body, version)?;
     let mut results = Vec::with_capacity(groups.len());
     for group in groups {
+        consume_budget().await;
         let found = context.client.fetch_group_offsets(&group, needs_stable).await;
         let found =
             found.map_err(rejected).map_err(|refusal| Refusal { code: refusal.code.in_offset_fetch(), ..refusal });

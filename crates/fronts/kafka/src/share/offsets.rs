@@ -2,6 +2,7 @@
 
 use highwater_service::{PartitionResults, Rejection, ShareOffset};
 use highwater_types::TopicId;
+use tokio::task::coop::consume_budget;
 
 use crate::call::Call;
 use crate::context::Context;
@@ -17,6 +18,7 @@ pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer
     let repeated = take_repeated(&mut groups, |(group, _)| group.clone());
     let mut results: Vec<_> = repeated.into_iter().map(|group| (named_again(), group)).collect();
     for (group, topics) in groups {
+        consume_budget().await;
         results.push((context.client.share_offsets(&group, topics).await.map_err(rejected), group));
     }
     let write_offset = |body: &mut Writer, found: Option<Option<ShareOffset>>| {

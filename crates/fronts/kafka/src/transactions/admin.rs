@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
+use tokio::task::coop::consume_budget;
 
 use super::{read_producer, refused};
 use crate::call::Call;
@@ -42,6 +43,7 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
 pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let mut results = BTreeMap::new();
     for id in distinct(call.body.array(Reader::text)?) {
+        consume_budget().await;
         let request = v1::DescribeTransactionRequest { transactional_id: id.clone() };
         let found = context.client.describe_transaction(request).await.map_err(|failure| match failure.code {
             ErrorCode::UnknownTransactionalId => Refusal::new(KafkaCode::TRANSACTIONAL_ID_NOT_FOUND, failure.message),
@@ -87,6 +89,7 @@ pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<W
     for (producer, is_commit, topics) in &markers {
         for (topic, partitions) in topics {
             for partition in partitions {
+                consume_budget().await;
                 let ended = context.client.end_transaction_in_partition(topic, *partition, *producer, *is_commit).await;
                 codes.push(code_of(&ended.map_err(rejected)));
             }

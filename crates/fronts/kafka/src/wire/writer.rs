@@ -120,6 +120,16 @@ impl Writer {
         });
     }
 
+    /// Does the same for structs whose fields take work to find, and lets other tasks run in between.
+    pub(crate) async fn structs_in_turns<T>(&mut self, structs: Vec<T>, mut fields: impl FnMut(&mut Self, T)) {
+        self.length_of_many(Some(structs.len()));
+        for each in structs {
+            tokio::task::coop::consume_budget().await;
+            fields(self, each);
+            self.tags();
+        }
+    }
+
     /// Writes topics with their partitions; `partition` writes the fields of one.
     pub(crate) fn topics<P>(
         &mut self,
