@@ -25,6 +25,7 @@ mod dead_limit;
 mod deadlines;
 mod delay_index;
 mod delays;
+mod expiries;
 mod flow;
 mod handover;
 mod holds;
@@ -62,6 +63,7 @@ use crate::consumer::ids::{GroupId, Moment, Ticket};
 use attempts::FailedAttempts;
 use backlog::Backlog;
 use breaker::Breaker;
+use expiries::Expiries;
 use handover::Handed;
 use keys::Keys;
 use pages::OffsetSet;
@@ -98,9 +100,7 @@ pub struct LeaseTable {
     /// Set while `rescans` has the delayed messages that were due at this time.
     round: Option<Timestamp>,
     /// The ends of the times to live of messages that no worker has.
-    expiries: BTreeSet<(Timestamp, Offset)>,
-    /// The time after the last jump of the wall clock, and the first message that was sent since.
-    first_after_jump: Option<(Timestamp, Offset)>,
+    expiries: Expiries,
     workers: Workers,
     assignments: assignments::Assignments,
     attempts: FailedAttempts,
@@ -143,8 +143,7 @@ impl LeaseTable {
             delivery_times: BTreeSet::new(),
             delays: delay_index::DelayIndex::default(),
             round: None,
-            expiries: BTreeSet::new(),
-            first_after_jump: None,
+            expiries: Expiries::default(),
             workers: Workers::default(),
             assignments: assignments::Assignments::default(),
             attempts: FailedAttempts::new(queue),

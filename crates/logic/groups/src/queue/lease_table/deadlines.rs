@@ -66,28 +66,21 @@ impl LeaseTable {
 
     /// Returns the milliseconds until the next message expires, and its offset.
     fn next_expiry(&self, view: View<'_>) -> Option<(u64, Offset)> {
-        let first = self.expiries.first()?;
-        if !can_expire(view) {
-            return None;
-        }
-        let newer = self
-            .after_jump(view)
-            .and_then(|(jumped_to, from)| self.expiries.range((jumped_to, from)..).find(|(_, offset)| *offset >= from));
-        let left = |&(at, offset): &(Timestamp, Offset)| (self.life_left_ms(view, at, offset), offset);
-        newer.into_iter().chain([first]).map(left).min()
+        let next = self.expiries.firsts().map(|(at, offset)| (self.life_left_ms(view, at, offset), offset)).min()?;
+        can_expire(view).then_some(next)
     }
 
     /// Returns the rest of a time to live. A jump of the clock that may still be corrected shortens none. Messages that
     /// were sent after it expire on time, because applications use that to delay a retry.
     pub(super) fn life_left_ms(&self, view: View<'_>, expires_at: Timestamp, offset: Offset) -> u64 {
-        let is_newer = self.after_jump(view).is_some_and(|(jumped_to, from)| offset >= from && expires_at >= jumped_to);
+        let is_newer = self.after_jump(view).is_some() && self.expiries.is_newer((expires_at, offset));
         let now = if is_newer { view.wall() } else { view.context.trusted };
         expires_at.ms_since(now)
     }
 
     /// Returns `first_after_jump` while its jump is in doubt.
     fn after_jump(&self, view: View<'_>) -> Option<(Timestamp, Offset)> {
-        self.first_after_jump.filter(|(jumped_to, _)| view.context.jumped_to == Some(*jumped_to))
+        self.expiries.first_after_jump().filter(|(jumped_to, _)| view.context.jumped_to == Some(*jumped_to))
     }
 
     /// Notes whether a scanned message is the first after a jump of the clock.
@@ -95,7 +88,7 @@ impl LeaseTable {
         let Some(jumped_to) = view.context.jumped_to else { return };
         let is_first = self.after_jump(view).is_none_or(|(_, from)| message.offset < from);
         if is_first && (jumped_to..=view.wall()).contains(&message.timestamp) {
-            self.first_after_jump = Some((jumped_to, message.offset));
+            self.expiries.set_first_after_jump(jumped_to, message.offset);
         }
     }
 
