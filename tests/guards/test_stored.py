@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from urllib.parse import quote
 
@@ -94,3 +95,17 @@ def test_the_patterns_of_a_subscriber_hold_up_nobody(scene):
             return commands.execute()
 
         assert scene.withstands("PUBLISH", publish) == [0] * 5
+
+
+def test_changes_of_the_costliest_policy_hold_up_nobody(scene):
+    scene.ask("PUT", "/api/vhosts/app", user="admin")
+    scene.ask("PUT", f"/api/permissions/app/{APP}", {"configure": ".*", "write": ".*", "read": ".*"}, "admin")
+    for number in range(500):
+        scene.ask("PUT", f"/api/exchanges/app/{number:x<250}", {"type": "direct"})
+
+    def change(letter):
+        scene.ask("PUT", "/api/policies/app/slow", {"pattern": "(.?){240}" + letter, "definition": {"max-length": 1}})
+
+    with ThreadPoolExecutor() as pool:
+        scene.withstands("policies", lambda: list(pool.map(change, "abcd")))
+    scene.restart()

@@ -18,4 +18,6 @@ pub use backoff::Backoff;
 pub use gather::gather;
 pub use panic_scope::PanicScope;
 pub use seldom::Seldom;
-pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, run_turn, seeded, simulate};
+pub use simulation::{
+    Simulation, blocking, disk_delay, is_simulated, pseudo_random, run_turn, seeded, simulate, step_aside,
+};

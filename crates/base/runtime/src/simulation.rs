@@ -11,6 +11,7 @@ use std::cell::Cell;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinError;
 
 use crate::PanicScope;
@@ -85,6 +86,15 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
         }
         None => tokio::task::spawn_blocking(work).await.inspect_err(note_panic),
     }
+}
+
+/// Does work for a caller that cannot await [`blocking`]. If the work is long, another thread first takes over the other
+/// tasks of this one. A simulation has only one thread.
+pub fn step_aside<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+    if is_long && Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
+        return tokio::task::block_in_place(work);
+    }
+    work()
 }
 
 /// Most callers take the error for the end of the runtime, and would repeat work that panics for ever.

@@ -9,10 +9,12 @@ use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, Command, Context, Decision, MetadataImage, Reply, decide};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{Binding, Creator, Destination, Request};
+use highwater_runtime::step_aside;
 use highwater_types::{ErrorCode, FeatureLevel, Operation, TopicId};
 
 use super::{Result, VirtualHost};
 use crate::ApiError;
+use crate::matching::Matching;
 use crate::service::Service;
 
 impl VirtualHost {
@@ -31,9 +33,16 @@ impl VirtualHost {
         &self,
         request: Request,
     ) -> std::result::Result<Reply, E> {
-        let (image, request) = (self.service.router.image(), request.by(self.creator()));
+        // The controller has one queue, in which the changes of other users would wait for all slow ones.
+        let holder = self.service.holder().map(|holder| holder.part("policies"));
+        let mut turn = Matching::new(&self.service.budgets, holder.as_ref());
+        if request.is_slow() && holder.is_some() {
+            turn.wait_for_earlier().await;
+        }
+        let image = self.service.router.image();
+        let request = request.by(self.creator());
         let allowed = self.authorize(&image, &request)?;
-        let decided = image.topology().decide(&request);
+        let decided = step_aside(request.is_slow(), || image.topology().decide(&request));
         if decided.as_ref().is_ok_and(Vec::is_empty) {
             // The client that made the same change may still wait for the other nodes.
             self.service.controller.until_applied_everywhere().await;

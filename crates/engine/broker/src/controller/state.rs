@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use crate::peer::ClusterLevel;
 use crate::raft::{ApplyError, FrozenState, GroupState, RestoreError};
+use crate::runtime::step_aside;
 
 /// The image that results from the committed entries.
 #[derive(Debug)]
@@ -47,7 +48,8 @@ impl GroupState for MetadataState {
     fn apply(&mut self, entry: &Entry) -> Result<(), ApplyError> {
         let records =
             record::decode(&entry.payload).map_err(|error| ApplyError { id: entry.id, reason: error.to_string() })?;
-        if self.image.replay_entry(entry.id.index, &records) {
+        let is_slow = records.iter().any(|it| matches!(it, MetadataRecord::Topology(change) if change.is_slow()));
+        if step_aside(is_slow, || self.image.replay_entry(entry.id.index, &records)) {
             self.publish(!records.iter().all(MetadataRecord::is_declaration));
         }
         Ok(())

@@ -18,6 +18,7 @@ use super::heartbeats::Heartbeats;
 use crate::clock::Clock;
 use crate::decisions::{GatedRequests, Refusable, Refusal};
 use crate::raft::{OWN_BYTES_MAX, Proposal, ProposeError, ProposeTicket, Replica};
+use crate::runtime::step_aside;
 
 /// The time in which the entry of a command has to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +39,11 @@ pub(super) struct Request {
 
 impl Request {
     const fn shares_entry(&self) -> bool {
-        matches!(self.command, Command::Topology(_))
+        matches!(self.command, Command::Topology(_)) && !self.is_slow()
+    }
+
+    const fn is_slow(&self) -> bool {
+        matches!(&self.command, Command::Topology(request) if request.is_slow())
     }
 
     fn answer(self, answer: Result<Reply, ControllerError>) {
@@ -90,7 +95,7 @@ impl Task {
         let (mut next, mut records, mut decided) = (Some(first), Vec::new(), Vec::new());
         while let Some(request) = next {
             let start = records.len();
-            let reply = self.decide(&image, &request).map(|decision| {
+            let reply = step_aside(request.is_slow(), || self.decide(&image, &request)).map(|decision| {
                 records.extend(decision.records);
                 decision.reply
             });

@@ -87,6 +87,11 @@ oneof! {
 }
 
 impl Change {
+    /// Returns whether it comes from a request that [is slow](super::Request::is_slow).
+    pub const fn is_slow(&self) -> bool {
+        matches!(self, Self::PolicySet { .. } | Self::PolicyDeleted { .. })
+    }
+
     /// Returns whether programs make such changes as they run. The others come from operators.
     pub const fn is_frequent(&self) -> bool {
         !matches!(

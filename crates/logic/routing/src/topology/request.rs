@@ -109,6 +109,11 @@ impl Request {
         self
     }
 
+    /// Returns whether carrying it out compares patterns with all names of a virtual host, which may take a second.
+    pub const fn is_slow(&self) -> bool {
+        matches!(self, Self::SetPolicy { .. } | Self::DeletePolicy { .. })
+    }
+
     /// Returns the feature level from which all nodes know the request, and what needs that level.
     pub fn needed_level(&self) -> (FeatureLevel, &'static str) {
         if let Self::DeclareQueue { queue, .. } = self

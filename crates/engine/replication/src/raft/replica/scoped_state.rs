@@ -5,11 +5,10 @@
 
 use bytes::Bytes;
 use highwater_storage::Entry;
-use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::raft::frozen_state::FrozenState;
 use crate::raft::state_machine::{ApplyError, GroupState, RestoreError};
-use crate::runtime::PanicScope;
+use crate::runtime::{PanicScope, step_aside};
 
 const PANICKED: &str = "the code has panicked; this is a bug";
 /// Work on a larger state takes milliseconds.
@@ -30,15 +29,6 @@ impl ScopedState {
     }
 }
 
-/// Does work that has to happen between two entries. If the state is large, another thread first takes over the other tasks
-/// of this one. A simulation has only one thread.
-fn step_aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    if bytes > LARGE_BYTES && Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
-        return tokio::task::block_in_place(work);
-    }
-    work()
-}
-
 impl GroupState for ScopedState {
     fn apply(&mut self, entry: &Entry) -> Result<(), ApplyError> {
         let applied = self.scope.call(|| self.state.apply(entry));
@@ -51,7 +41,7 @@ impl GroupState for ScopedState {
     }
 
     fn freeze(&self) -> FrozenState {
-        let frozen = step_aside(self.bytes(), || self.while_sound(|| self.state.freeze()));
+        let frozen = step_aside(self.bytes() > LARGE_BYTES, || self.while_sound(|| self.state.freeze()));
         frozen.in_scope(self.scope.clone())
     }
 
@@ -60,7 +50,7 @@ impl GroupState for ScopedState {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
-        let restored = step_aside(bytes.len(), || self.scope.call(|| self.state.restore(bytes)));
+        let restored = step_aside(bytes.len() > LARGE_BYTES, || self.scope.call(|| self.state.restore(bytes)));
         let restored = restored.unwrap_or_else(|| Err(RestoreError { reason: PANICKED.to_owned() }));
         restored.inspect_err(|error| self.scope.fail(error))
     }
