@@ -23,6 +23,8 @@ pub const OF_EXCHANGE: &str = ":exchange";
 pub const OF_CHANNEL: &str = ":channel";
 /// Ends the names of the streams for locks and sorted sets. No other name of a stream has a space.
 pub const OF_VALUES: &str = " values";
+/// The beginning of a key that stands for a partition of any topic.
+pub const OF_PARTITION: &str = "highwater:";
 /// The name of the default exchange in permissions.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
 /// A dot that does not end the name of a virtual host or of a database.

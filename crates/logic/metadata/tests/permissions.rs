@@ -124,6 +124,8 @@ fn a_rule_that_can_never_match_is_refused() {
     cluster
         .refuses(add(AccessRule { resource: ResourceKind::Group, ..rule(Write, "a") }), "does not have that operation");
     cluster.refuses(add(AccessRule { user: "role:".into(), ..rule(Read, "a") }), "no role");
+    cluster.refuses(add(AccessRule { user: "role:*".into(), ..rule(Read, "a") }), "no wildcard");
+    cluster.refuses(add(rule(Read, "highwater:orders:0")), "the rules of its topic");
     cluster.refuses(add(AccessRule { host: "::ffff:10.0.0.1".into(), ..rule(Read, "a") }), "no client");
 }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use highwater_metadata::Topic;
+use highwater_metadata::queue_names::OF_PARTITION;
 use highwater_proto::v1;
 use highwater_types::batch::Record;
 use highwater_types::record_id::ID_HEADER;
@@ -13,8 +14,6 @@ use highwater_types::{ErrorCode, FeatureLevel, Offset, RecordId, Timestamp, Topi
 
 use super::{Kind, Stream};
 use crate::{ApiError, Result};
-
-const PREFIX: &str = "highwater:";
 
 /// How the records of a topic get their ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,14 +56,14 @@ pub(super) const fn id_at(offset: Offset) -> RecordId {
 
 /// Returns the topic and the partition that a name stands for, if it has that form.
 pub(super) fn partition_named(name: &str) -> Option<(TopicName, u32)> {
-    let (topic, digits) = name.strip_prefix(PREFIX)?.split_once(':')?;
+    let (topic, digits) = name.strip_prefix(OF_PARTITION)?.split_once(':')?;
     let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
     Some((TopicName::new(topic).ok()?, number))
 }
 
 /// Returns the error for a topic that is not the stream which a client wants to change, or to read under its own name.
 pub(super) fn no_stream(name: &TopicName, topic: Option<&Topic>) -> ApiError {
-    let advice = format!("its partitions can only be read, as '{PREFIX}{name}:0' and so on");
+    let advice = format!("its partitions can only be read, as '{OF_PARTITION}{name}:0' and so on");
     let text = match topic {
         Some(topic) if topic.as_copy().is_some() => format!("topic '{name}' is a read-only copy; {advice}"),
         Some(_) => format!("topic '{name}' is not this stream; {advice}"),

@@ -9,7 +9,7 @@ use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
-use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, of_prefix};
+use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_suffix, of_prefix};
 use crate::record::MetadataRecord;
 use crate::user::User;
 
@@ -65,7 +65,17 @@ fn never_matches(rule: &AccessRule) -> Option<&'static str> {
     if rule.resource == ResourceKind::Topic && rule.name.contains(ANY) && (rule.name != ANY || rule.is_prefix) {
         return Some("'*' is a wildcard only at the end of a name; write a '*' that is part of the name as %2A");
     }
-    if rule.user.strip_prefix(ROLE_PREFIX).and_then(User::invalid_name).is_some() {
+    if rule.resource == ResourceKind::Topic && rule.name.starts_with(OF_PARTITION) && !has_suffix(&rule.name) {
+        return Some(
+            "the key 'highwater:TOPIC:PARTITION' has the rules of its topic, so name that; for another name, write the \
+             ':' as %3A",
+        );
+    }
+    let role = rule.user.strip_prefix(ROLE_PREFIX);
+    if role == Some(ANY) {
+        return Some("'*' is no wildcard for roles; the user '*' stands for everybody");
+    }
+    if role.and_then(User::invalid_name).is_some() {
         return Some("no role can have this name");
     }
     if rule.host.parse().is_ok_and(|host: IpAddr| host != host.to_canonical() || host.is_unspecified()) {
