@@ -12,6 +12,7 @@ mod lists;
 mod permission_rules;
 mod permissions;
 mod policies;
+mod room;
 mod users;
 
 pub use highwater_metadata::{Permission, Scope};
@@ -25,8 +26,10 @@ pub use self::changes::check_message;
 pub(crate) use self::definitions::ReadFile;
 pub use self::definitions::{Definitions, Rehearsal};
 pub use self::json::{table_of, text_of};
+pub use self::lists::BindingFilter;
 pub use self::permissions::LimitChange;
 pub(crate) use self::permissions::{about_permission, about_scope};
+pub use self::room::ListRoom;
 pub(crate) use self::users::IMPERSONATOR;
 pub use self::users::{TaggedUser, UserChange};
 use crate::ApiError;

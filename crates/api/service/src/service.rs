@@ -61,6 +61,8 @@ pub(crate) struct RequestState {
     pub(crate) has_lost_login: AtomicBool,
     /// The place of its answer in [`Budget::FetchedAnswers`]. A front keeps the request until the answer has its memory.
     pub(crate) answer_place: OnceCell<Option<BytePermit>>,
+    /// Its user's turn for long lists of definitions, which it keeps for as long.
+    pub(crate) list_turn: OnceCell<BytePermit>,
 }
 
 /// What all requests share.
@@ -214,6 +216,7 @@ impl Service {
             in_use: Mutex::default(),
             has_lost_login: AtomicBool::new(false),
             answer_place: OnceCell::new(),
+            list_turn: OnceCell::new(),
         });
         Self { shared, request, origin: head.origin }
     }

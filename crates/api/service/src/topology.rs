@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::controller::ControllerError;
-use highwater_metadata::{Access, Reply, Thing};
+use highwater_metadata::{Access, MetadataImage, Reply, Thing};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
@@ -29,7 +29,7 @@ use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
 pub(crate) use self::owners::Owners;
 use crate::ApiError;
 use crate::service::Service;
-use crate::sqs::{is_of_endpoint, listed_arguments};
+use crate::sqs::is_of_endpoint;
 
 /// The result of an operation on exchanges and named queues.
 pub type Result<T> = std::result::Result<T, Refusal>;
@@ -152,9 +152,12 @@ impl VirtualHost {
     }
 
     /// Returns the exchanges that the client may see, sorted by name.
-    pub fn exchanges(&self) -> Vec<Exchange> {
-        let is_visible = |exchange: &&Exchange| self.may(self.of_exchange(Operation::Describe, &exchange.name));
-        self.service.router.image().topology().exchanges(&self.name).filter(is_visible).cloned().collect()
+    pub(crate) fn exchanges<'a>(&'a self, image: &'a MetadataImage) -> impl Iterator<Item = &'a Exchange> {
+        image.topology().exchanges(&self.name).filter(move |exchange| self.sees_exchange(&exchange.name))
+    }
+
+    pub(crate) fn sees_exchange(&self, name: &str) -> bool {
+        self.may(self.of_exchange(Operation::Describe, name))
     }
 
     /// Returns the queues that the client may see, sorted by name.
@@ -165,17 +168,14 @@ impl VirtualHost {
     }
 
     /// Returns the bindings of which the client may see both ends, sorted by source.
-    pub fn bindings(&self) -> Vec<Binding> {
-        let image = self.service.router.image();
+    pub(crate) fn bindings<'a>(&'a self, image: &'a MetadataImage) -> impl Iterator<Item = &'a Binding> {
         // The id of such a subscription is enough to end it.
         let sees_endpoints = self.service.may(&Access::cluster(Operation::Alter));
-        let is_visible = |binding: &&Binding| {
-            self.may(self.of_exchange(Operation::Describe, &binding.source))
+        image.topology().bindings(&self.name).filter(move |binding| {
+            self.sees_exchange(&binding.source)
                 && self.may_see(&binding.destination)
-                && (sees_endpoints || !is_of_endpoint(&image, binding))
-        };
-        let listed = |binding: &Binding| Binding { arguments: listed_arguments(&image, binding), ..binding.clone() };
-        image.topology().bindings(&self.name).filter(is_visible).map(listed).collect()
+                && (sees_endpoints || !is_of_endpoint(image, binding))
+        })
     }
 
     /// Returns the policies, if the client may see the settings of the whole virtual host.

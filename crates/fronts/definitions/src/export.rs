@@ -6,7 +6,7 @@ use highwater_proto::v1;
 use highwater_routing::extensions::RABBITMQ_VERSION;
 use highwater_routing::limit::Limits;
 use highwater_routing::topology::{RESERVED_PREFIX, VhostSettings};
-use highwater_service::management::Definitions;
+use highwater_service::management::{Definitions, ListRoom};
 use highwater_service::{Client, Result};
 use serde_json::{Map, Value, json};
 
@@ -21,35 +21,49 @@ pub(super) const VHOST_LIMITS: &str = "vhost-limits";
 /// Returns the definitions that the client may see, without the built-in exchanges and the exclusive queues.
 pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> Result<v1::ExportDefinitionsResponse> {
     let is_whole = request.vhost.is_none();
-    let Definitions { vhosts, policies, mut exchanges, mut queues, mut bindings } =
-        client.export_definitions(request).await?;
-    exchanges.retain(|it| !it.name.is_empty() && !it.name.starts_with(RESERVED_PREFIX));
-    queues.retain(|it| !it.exclusive);
-    let exported: BTreeSet<_> = queues.iter().map(|it| (&it.vhost, &it.name)).collect();
-    bindings.retain(|it| it.destination_kind != "queue" || exported.contains(&(&it.vhost, &it.destination)));
-    let (to_topics, bindings): (Vec<_>, Vec<_>) = bindings.iter().partition(|it| it.destination_kind == "topic");
-    let section = |mut items: Vec<Value>| {
-        for item in items.iter_mut().filter_map(Value::as_object_mut).filter(|_| !is_whole) {
-            item.remove("vhost");
+    let definitions = client.export_definitions(request).await?;
+    let json = client.build_list(&|room| file_of(&definitions, is_whole, room)).await?;
+    Ok(v1::ExportDefinitionsResponse { json })
+}
+
+fn file_of(definitions: &Definitions, is_whole: bool, room: &mut ListRoom) -> Result<String> {
+    let Definitions { vhosts, policies, exchanges, queues, bindings } = definitions;
+    let exchanges = exchanges.iter().filter(|it| !it.name.is_empty() && !it.name.starts_with(RESERVED_PREFIX));
+    let queues = queues.iter().filter(|it| !it.exclusive);
+    let exported: BTreeSet<_> = queues.clone().map(|it| (&it.vhost, &it.name)).collect();
+    let bindings =
+        bindings.iter().filter(|it| it.destination_kind != "queue" || exported.contains(&(&it.vhost, &it.destination)));
+    let (to_topics, bindings): (Vec<_>, Vec<_>) = bindings.partition(|it| it.destination_kind == "topic");
+    let scoped = |mut item: Value| {
+        if !is_whole && let Some(fields) = item.as_object_mut() {
+            fields.remove("vhost");
         }
-        items
+        item
     };
     let limits = vhosts.iter().filter(|(_, settings)| !settings.limits.is_empty()).map(|(vhost, settings)| {
         json!({"vhost": vhost, "component": VHOST_LIMITS, "name": "limits", "value": limits_json(&settings.limits)})
     });
-    let file = json!({
+    let head = json!({
         "product_name": "Highwater", "product_version": env!("CARGO_PKG_VERSION"),
         "rabbit_version": RABBITMQ_VERSION, "rabbitmq_version": RABBITMQ_VERSION,
         "users": [], "permissions": [],
-        "policies": section(policies.iter().filter(|it| !it.operator).map(policy_json).collect()),
-        "parameters": section(policies.iter().filter(|it| it.operator).map(as_parameter).chain(limits).collect()),
-        "vhosts": vhosts.iter().map(exported_vhost).collect::<Value>(),
-        "exchanges": section(exchanges.iter().map(exchange_json).collect()),
-        "queues": section(queues.iter().map(queue_json).collect()),
-        "bindings": section(bindings.into_iter().map(binding_json).collect()),
-        TOPIC_BINDINGS: section(to_topics.into_iter().map(binding_json).collect()),
     });
-    Ok(v1::ExportDefinitionsResponse { json: file.to_string() })
+    let mut file = head.to_string();
+    // The sections go before the closing brace.
+    file.pop();
+    let mut section = |name: &str, items: &mut dyn Iterator<Item = Value>| {
+        file.extend([",\"", name, "\":"]);
+        room.write(&mut file, items.map(scoped))
+    };
+    section("vhosts", &mut vhosts.iter().map(exported_vhost))?;
+    section("policies", &mut policies.iter().filter(|it| !it.operator).map(policy_json))?;
+    section("parameters", &mut policies.iter().filter(|it| it.operator).map(as_parameter).chain(limits))?;
+    section("exchanges", &mut exchanges.map(exchange_json))?;
+    section("queues", &mut queues.map(queue_json))?;
+    section("bindings", &mut bindings.into_iter().map(binding_json))?;
+    section(TOPIC_BINDINGS, &mut to_topics.into_iter().map(binding_json))?;
+    file.push('}');
+    Ok(file)
 }
 
 fn exported_vhost((name, settings): &(String, VhostSettings)) -> Value {

@@ -94,7 +94,7 @@ fn of_cluster<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Optio
             | ["parameters", _]
             | ["parameters", _, _]
             | ["deprecated-features", "used"],
-        ) => Box::pin(async { request.many(Vec::new()) }),
+        ) => Box::pin(request.many(Vec::new())),
         _ => return None,
     })
 }
@@ -240,7 +240,13 @@ pub(crate) fn refusal(problem: Problem) -> Response {
 }
 
 fn reply(json: impl ToString) -> Response {
-    ([(header::CONTENT_TYPE, value::JSON)], json.to_string()).into_response()
+    reply_text(json.to_string())
+}
+
+fn reply_text(mut json: String) -> Response {
+    // The budget for answers counts only the length.
+    json.shrink_to_fit();
+    ([(header::CONTENT_TYPE, value::JSON)], json).into_response()
 }
 
 /// Answers a change.

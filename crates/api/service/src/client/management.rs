@@ -10,8 +10,8 @@ use highwater_types::{FeatureLevel, NodeId};
 use super::Client;
 use crate::Result;
 use crate::management::{
-    Definitions, Demand, LimitChange, Permission, Reach, ReadFile, Scope, TaggedUser, UserChange, about_permission,
-    about_scope,
+    BindingFilter, Definitions, Demand, LimitChange, ListRoom, Permission, Reach, ReadFile, Scope, TaggedUser,
+    UserChange, about_permission, about_scope,
 };
 use crate::topology::VirtualHost;
 
@@ -39,6 +39,28 @@ impl Client {
     /// Does the same as [`Client::virtual_host`], with the errors of the protocols other than AMQP.
     pub fn managed_host(&self, name: &str) -> Result<VirtualHost> {
         self.0.managed_host(name)
+    }
+
+    /// Returns the wanted bindings that the client may see, beginning with those of the default exchange.
+    pub fn select_bindings<'a>(
+        &'a self,
+        vhost: Option<String>,
+        is_wanted: BindingFilter<'a>,
+    ) -> BoxFuture<'a, Result<Vec<v1::Binding>>> {
+        Box::pin(self.0.select_bindings(vhost, is_wanted))
+    }
+
+    /// Returns the named queues that the client may see, without their arguments and policies.
+    pub fn queue_outlines(&self) -> BoxFuture<'_, Result<Vec<v1::NamedQueue>>> {
+        Box::pin(self.0.queue_outlines())
+    }
+
+    /// Does a front's work on a list in bounded memory, without holding up other requests. `build` may be called twice.
+    pub fn build_list<'a, T: Send + 'a>(
+        &'a self,
+        build: &'a (dyn Fn(&mut ListRoom) -> Result<T> + Sync),
+    ) -> BoxFuture<'a, Result<T>> {
+        Box::pin(self.0.build_list(build))
     }
 
     /// Adds their counts to those listed queues that the client may see, so that a front can first select a page.

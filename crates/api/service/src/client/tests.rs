@@ -35,7 +35,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 30] = [
+const FOR_EVERYBODY: [&str; 32] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -59,6 +59,8 @@ const FOR_EVERYBODY: [&str; 30] = [
     "lookup_queue",
     "nodes_with_full_disk",
     "partition_leaders",
+    "queue_outlines",
+    "select_bindings",
     "stream_names",
     "summary",
     "summary_of_counts",
@@ -68,11 +70,12 @@ const FOR_EVERYBODY: [&str; 30] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 18] = [
+const NO_OPERATIONS: [&str; 19] = [
     "admit_decoded",
     "admit_waiting",
     "check_manager",
     "broadcast",
+    "build_list",
     "charge_requests",
     "stream_named",
     "own_tags",
@@ -104,7 +107,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 22] = rows! { id;
+const RECORDS: [Row; 24] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
     check_close_clients() sync;
@@ -135,6 +138,8 @@ const RECORDS: [Row; 22] = rows! { id;
     describe_producers(TOPIC, 0) sync;
     prepare_job(TOPIC, GROUP);
     queue_worker(TOPIC, GROUP, "", Default::default());
+    queue_outlines();
+    select_bindings(None, &|_| true);
     export_definitions(Default::default());
     import_definitions(Default::default(), |_, _| Ok(Default::default()));
     summary(true);

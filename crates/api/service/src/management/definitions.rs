@@ -12,8 +12,10 @@ use highwater_routing::topology::{DeclareQueue, QueueKind, Request, VhostSetting
 use highwater_types::{FeatureLevel, PartitionId, TopicPartition};
 
 use self::accounts::Accounts;
+use super::ListRoom;
 use super::changes::{binding_request, exchange_request};
-use super::policies::policy_request;
+use super::lists::{bindings_of, exchanges_of, listed, queues_of};
+use super::policies::{policies_of, policy_request};
 use crate::forward::done_in_part;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
@@ -62,20 +64,22 @@ pub struct Rehearsal {
 
 impl Service {
     pub(crate) async fn definitions(&self, vhost: Option<String>) -> Result<Definitions> {
-        let (hosts, vhost) = (if vhost.is_none() { self.managed_hosts(None)? } else { Vec::new() }, || vhost.clone());
-        let mut bindings = self.list_bindings(v1::ListBindingsRequest { vhost: vhost() }).await?.bindings;
+        let is_whole = vhost.is_none();
+        let hosts = self.managed_hosts(vhost)?;
+        let described: &[VirtualHost] = if is_whole { hosts.as_slice() } else { &[] };
         // An endpoint has to agree to each subscription, and the file has no webhooks.
-        bindings.retain(|it| it.destination_kind != "topic" || !self.router.image().is_for_endpoint(&it.destination));
-        Ok(Definitions {
-            vhosts: hosts.iter().map(|host| (host.name().to_owned(), host.settings())).collect(),
-            policies: self.list_policies(v1::ListPoliciesRequest { vhost: vhost() }).await?.policies,
-            exchanges: self.list_exchanges(v1::ListExchangesRequest { vhost: vhost() }).await?.exchanges,
-            queues: self
-                .list_named_queues(v1::ListNamedQueuesRequest { vhost: vhost(), ..Default::default() })
-                .await?
-                .queues,
-            bindings,
-        })
+        let is_exported =
+            |it: &v1::Binding| it.destination_kind != "topic" || !self.router.image().is_for_endpoint(&it.destination);
+        let build = |room: &mut ListRoom| -> Result<Definitions> {
+            Ok(Definitions {
+                bindings: bindings_of(&hosts, &is_exported, room)?,
+                vhosts: described.iter().map(|host| (host.name().to_owned(), host.settings())).collect(),
+                policies: policies_of(&hosts, room)?,
+                exchanges: exchanges_of(&hosts, room)?,
+                queues: queues_of(&hosts, listed, room)?,
+            })
+        };
+        self.build_list(&build).await
     }
 
     pub(crate) async fn import_definitions(

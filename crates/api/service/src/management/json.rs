@@ -7,7 +7,10 @@ use crate::{ApiError, Result};
 
 /// Returns a table as a JSON object. Tables that differ only in their order or in the width of numbers have one text.
 pub fn text_of(table: &Table) -> String {
-    object_of(table).to_string()
+    let mut text = object_of(table).to_string();
+    // A list counts the lengths of its texts.
+    text.shrink_to_fit();
+    text
 }
 
 fn object_of(table: &Table) -> Json {

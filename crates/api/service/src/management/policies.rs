@@ -5,23 +5,14 @@ use highwater_routing::topology::{ApplyTo, Policy, Request};
 
 use super::changes::{Changed, change};
 use super::json::{table_of, text_of};
-use super::unknown;
+use super::{ListRoom, missing, unknown};
+use crate::topology::VirtualHost;
 use crate::{Result, Service};
 
 impl Service {
     pub(crate) async fn list_policies(&self, request: v1::ListPoliciesRequest) -> Result<v1::ListPoliciesResponse> {
-        let mut policies = Vec::new();
-        for host in self.managed_hosts(request.vhost)? {
-            policies.extend(host.policies().iter().map(|it| v1::Policy {
-                vhost: host.name().to_owned(),
-                name: it.name.clone(),
-                operator: it.is_operator,
-                pattern: it.pattern.clone(),
-                apply_to: it.apply_to.name().to_owned(),
-                priority: it.priority,
-                definition: text_of(&it.definition),
-            }));
-        }
+        let hosts = self.managed_hosts(request.vhost)?;
+        let policies = self.build_list(&|room| policies_of(&hosts, room)).await?;
         Ok(v1::ListPoliciesResponse { policies })
     }
 
@@ -37,6 +28,30 @@ impl Service {
             unknown(format!("no {}policy '{name}' in vhost '{vhost}'", if is_operator { "operator " } else { "" }));
         let done = change(&self.managed_host(&vhost)?, Request::DeletePolicy { vhost, is_operator, name }).await?;
         if done.changed { Ok(done) } else { Err(absent) }
+    }
+}
+
+impl VirtualHost {
+    /// Returns one policy as a list has it. One that the client may not see counts as missing.
+    pub fn find_policy(&self, name: &str, is_operator: bool) -> Result<v1::Policy> {
+        let found = self.policies().into_iter().find(|it| it.name == name && it.is_operator == is_operator);
+        found.map(|policy| listed(self, &policy)).ok_or_else(|| missing("policy", name, self.name()))
+    }
+}
+
+pub(super) fn policies_of(hosts: &[VirtualHost], room: &mut ListRoom) -> Result<Vec<v1::Policy>> {
+    room.collect(hosts.iter().flat_map(|host| host.policies().into_iter().map(move |policy| listed(host, &policy))))
+}
+
+fn listed(host: &VirtualHost, policy: &Policy) -> v1::Policy {
+    v1::Policy {
+        vhost: host.name().to_owned(),
+        name: policy.name.clone(),
+        operator: policy.is_operator,
+        pattern: policy.pattern.clone(),
+        apply_to: policy.apply_to.name().to_owned(),
+        priority: policy.priority,
+        definition: text_of(&policy.definition),
     }
 }
 

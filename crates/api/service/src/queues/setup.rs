@@ -62,7 +62,7 @@ impl Service {
             };
             let targets = declared.dead_letter_queues(&image);
             setup.dead_letter_queues = targets.iter().filter(is_visible).map(|it| it.name().to_owned()).collect();
-            self.describe_declaration(&declared, name, &mut setup).await;
+            self.describe_declaration(&declared, name, &mut setup).await?;
         }
         Ok(setup)
     }
@@ -99,7 +99,7 @@ impl Service {
     }
 
     /// Leaves out what the client may not see, such as a virtual host that it may not enter.
-    async fn describe_declaration(&self, declared: &Declared, topic: &str, setup: &mut v1::QueueSetup) {
+    async fn describe_declaration(&self, declared: &Declared, topic: &str, setup: &mut v1::QueueSetup) -> Result<()> {
         let vhost = match declared {
             Declared::Amqp(queue) => {
                 let (vhost, name) = (Some(queue.vhost.clone()), Some(queue.name.clone()));
@@ -124,17 +124,16 @@ impl Service {
                 SNS_VHOST
             }
         };
-        // Asking for a virtual host that is closed to the client would count as a refusal in the audit.
-        if VirtualHost::new(self.clone(), vhost).may_enter() {
-            setup.bindings = self
-                .list_bindings(v1::ListBindingsRequest { vhost: Some(vhost.to_owned()) })
-                .await
-                .unwrap_or_default()
-                .bindings;
-        }
-        setup.bindings.retain(|it| match it.destination_kind.as_str() {
-            "queue" => matches!(declared, Declared::Amqp(_)) && it.destination == declared.name(),
+        let leads_here = |it: &v1::Binding| match it.destination_kind.as_str() {
+            "queue" => {
+                matches!(declared, Declared::Amqp(_)) && it.destination == declared.name() && !it.source.is_empty()
+            }
             kind => kind == "topic" && it.destination == topic,
-        });
+        };
+        // Asking for a virtual host that is closed to the client would count as a refusal in the audit.
+        if VirtualHost::new(self.clone(), vhost).may_enter() && self.managed_host(vhost).is_ok() {
+            setup.bindings = self.select_bindings(Some(vhost.to_owned()), &leads_here).await?;
+        }
+        Ok(())
     }
 }

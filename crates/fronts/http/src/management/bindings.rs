@@ -6,11 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use highwater_definitions::binding_json;
 use highwater_proto::v1;
-use highwater_service::management::unknown;
+use highwater_service::management::{BindingFilter, ListRoom, unknown};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
+use super::listing::Listing;
 use super::{Request, done, exchanges, queues};
 use crate::problem::Result;
 
@@ -38,36 +39,33 @@ fn shown(binding: &v1::Binding) -> Value {
 
 /// Returns the bindings as RabbitMQ's tools expect them: with those of the default exchange, and without those to
 /// topics, whose kind they cannot parse.
-async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::Binding>> {
-    let implicit = queues::all(request, vhost.clone()).await?.into_iter().map(|queue| v1::Binding {
-        routing_key: queue.name.clone(),
-        arguments: NO_ARGUMENTS.to_owned(),
-        ..Ends::new(&queue.vhost, "", true, &queue.name).0
-    });
-    let listed = request.client.list_bindings(v1::ListBindingsRequest { vhost }).await?.bindings;
-    Ok(implicit.chain(listed).filter(|it| it.destination_kind != "topic" && request.reach.has(&it.vhost)).collect())
+async fn selected(request: &Request, vhost: Option<&str>, is_wanted: BindingFilter<'_>) -> Result<Vec<v1::Binding>> {
+    let is_listed = |it: &v1::Binding| it.destination_kind != "topic" && request.reach.has(&it.vhost) && is_wanted(it);
+    Ok(request.client.select_bindings(vhost.map(str::to_owned), &is_listed).await?)
 }
 
-async fn some(request: &Request, vhost: &str, is_wanted: &(dyn Fn(&v1::Binding) -> bool + Sync)) -> Result<Response> {
-    request.many(all(request, Some(vhost.to_owned())).await?.iter().filter(|it| is_wanted(it)).map(shown).collect())
+async fn some(request: &Request, vhost: Option<&str>, is_wanted: BindingFilter<'_>) -> Result<Response> {
+    let mut bindings = selected(request, vhost, is_wanted).await?;
+    let listing = Listing::select(request, &mut bindings, |_| "")?;
+    listing.answer(&bindings, &shown).await
 }
 
 pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost).await?.iter().map(shown).collect())
+    some(request, vhost.as_deref(), &|_| true).await
 }
 
 pub(super) async fn of_queue(request: &Request, vhost: &str, name: &str) -> Result<Response> {
     queues::find(request, vhost, name).await?;
-    some(request, vhost, &|it| it.destination_kind == "queue" && it.destination == name).await
+    some(request, Some(vhost), &|it| it.destination_kind == "queue" && it.destination == name).await
 }
 
 pub(super) async fn of_exchange(request: &Request, vhost: &str, name: &str, is_source: bool) -> Result<Response> {
-    let name = exchanges::find(request, vhost, name).await?.name;
+    let name = exchanges::find(request, vhost, name)?.name;
     let is_wanted = |it: &v1::Binding| match is_source {
         true => it.source == name,
         false => it.destination_kind == "exchange" && it.destination == name,
     };
-    some(request, vhost, &is_wanted).await
+    some(request, Some(vhost), &is_wanted).await
 }
 
 /// The source and the destination that a path names: a binding without its key and its arguments.
@@ -91,17 +89,19 @@ impl Ends {
     async fn find(&self, request: &Request, key: &str) -> Result<v1::Binding> {
         // RabbitMQ also takes a routing key that was encoded only once.
         let is_plain = |it: &v1::Binding| it.routing_key == key && it.arguments == NO_ARGUMENTS;
-        let mut between = all(request, Some(self.0.vhost.clone())).await?;
-        between.retain(|it| self.are_of(it));
-        let found =
-            between.iter().find(|it| properties_key(it) == key).or_else(|| between.iter().find(|it| is_plain(it)));
-        Ok(found
-            .cloned()
-            .ok_or_else(|| unknown(format!("no binding between these two has the properties_key {key:?}")))?)
+        let between = selected(request, Some(&self.0.vhost), &|it| self.are_of(it)).await?;
+        let search = |_: &mut ListRoom| {
+            let found =
+                between.iter().find(|it| properties_key(it) == key).or_else(|| between.iter().find(|it| is_plain(it)));
+            found
+                .cloned()
+                .ok_or_else(|| unknown(format!("no binding between these two has the properties_key {key:?}")))
+        };
+        Ok(request.client.build_list(&search).await?)
     }
 
     pub(super) async fn list(self, request: &Request) -> Result<Response> {
-        some(request, &self.0.vhost, &|it| self.are_of(it)).await
+        some(request, Some(&self.0.vhost), &|it| self.are_of(it)).await
     }
 
     pub(super) async fn get(self, request: &Request, key: &str) -> Result<Response> {

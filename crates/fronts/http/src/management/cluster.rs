@@ -11,7 +11,7 @@ use highwater_service::management::unknown;
 use highwater_types::NodeId;
 use serde_json::{Value, json};
 
-use super::{Request, connections, done, exchanges, merged, node_name, queues};
+use super::{Request, connections, done, merged, node_name, queues};
 use crate::problem::Result;
 
 /// The feature flags of RabbitMQ that stand for something that clients find here. They cannot be switched off.
@@ -62,9 +62,12 @@ fn of_product(request: &Request) -> Value {
 }
 
 pub(super) async fn overview(request: &Request) -> Result<Response> {
-    let (client, mut queues) = (&request.client, queues::all(request, None).await?);
+    let client = &request.client;
+    let mut queues = client.queue_outlines().await?;
+    queues.retain(|it| request.reach.has(&it.vhost));
     client.count_named_queues(&mut queues).await?;
-    let exchanges = exchanges::all(request, None).await?;
+    let hosts = client.list_virtual_hosts(v1::ListVirtualHostsRequest {}).await?.virtual_hosts;
+    let exchanges: u64 = hosts.iter().filter(|it| request.reach.has(&it.name)).map(|it| it.exchanges).sum();
     let connections = connections::all(request, None, false).await?;
     let counts = || queues.iter().filter_map(|queue| queue.counts);
     let (ready, unacked): (u64, u64) = (counts().map(|it| it.ready).sum(), counts().map(|it| it.unacked).sum());
@@ -74,7 +77,7 @@ pub(super) async fn overview(request: &Request) -> Result<Response> {
         "message_stats": traffic.as_deref().map_or(json!({}), queues::message_stats),
         "queue_totals": queues::totals(ready, unacked),
         "object_totals": {
-            "queues": queues.len(), "exchanges": exchanges.len(), "connections": connections.len(),
+            "queues": queues.len(), "exchanges": exchanges, "connections": connections.len(),
             "channels": connections.iter().map(|it| it.channels).sum::<u64>(),
             "consumers": connections.iter().map(|it| it.consumers.len()).sum::<usize>(),
         },
@@ -100,14 +103,14 @@ pub(super) async fn nodes(request: &Request, name: Option<String>) -> Result<Res
             "run_queue": 0, "processors": 0, "fd_total": 0, "proc_total": 0, "mem_limit": 0, "disk_free_limit": 0,
         })
     };
-    let Some(name) = name else { return request.many(cluster.nodes.iter().map(shown).collect()) };
+    let Some(name) = name else { return request.many(cluster.nodes.iter().map(shown).collect()).await };
     let found = cluster.nodes.iter().find(|it| node_name(it.id) == name);
     request.one(shown(found.ok_or_else(|| unknown(format!("no node '{name}'")))?))
 }
 
 pub(super) async fn feature_flags(request: &Request) -> Result<Response> {
     let shown = |(name, text)| json!({"name": name, "desc": text, "doc_url": "", "state": "enabled", "stability": "required", "provided_by": "rabbit"});
-    request.many(FEATURE_FLAGS.map(shown).into())
+    request.many(FEATURE_FLAGS.map(shown).into()).await
 }
 
 pub(super) async fn enable(name: &str) -> Result<Response> {

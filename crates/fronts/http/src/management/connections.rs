@@ -98,7 +98,7 @@ fn check_complete(silent_nodes: &[u64]) -> Result<()> {
 
 pub(super) async fn list(request: &Request, vhost: Option<String>, user: Option<&str>) -> Result<Response> {
     let all = all(request, vhost, false).await?;
-    request.many(all.iter().filter(|it| user.is_none_or(|user| user == user_of(it))).map(shown).collect())
+    request.many(all.iter().filter(|it| user.is_none_or(|user| user == user_of(it))).map(shown).collect()).await
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
@@ -137,11 +137,11 @@ async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Res
 }
 
 pub(super) async fn channels(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost, true).await?.iter().flat_map(shown_channels).collect())
+    request.many(all(request, vhost, true).await?.iter().flat_map(shown_channels).collect()).await
 }
 
 pub(super) async fn channels_of(request: &Request, connection: &str) -> Result<Response> {
-    request.many(shown_channels(&find(request, connection).await?).collect())
+    request.many(shown_channels(&find(request, connection).await?).collect()).await
 }
 
 pub(super) async fn channel(request: &Request, name: &str) -> Result<Response> {
@@ -151,5 +151,5 @@ pub(super) async fn channel(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn consumers(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost, false).await?.iter().flat_map(shown_consumers).collect())
+    request.many(all(request, vhost, false).await?.iter().flat_map(shown_consumers).collect()).await
 }

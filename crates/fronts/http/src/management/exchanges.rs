@@ -3,9 +3,9 @@
 use axum::response::Response;
 use highwater_definitions::exchange_json;
 use highwater_proto::v1;
-use highwater_service::management::missing;
 use serde_json::{Value, json};
 
+use super::listing::Listing;
 use super::{Request, done, merged};
 use crate::problem::Result;
 
@@ -20,24 +20,19 @@ fn shown(request: &Request, exchange: &v1::Exchange) -> Value {
     merged([exchange_json(exchange)].into_iter().chain(policy.map(|policy| json!({"policy": policy.name}))))
 }
 
-pub(super) async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::Exchange>> {
-    let mut listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?.exchanges;
-    listed.retain(|it| request.reach.has(&it.vhost));
-    Ok(listed)
-}
-
 pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost).await?.iter().map(|exchange| shown(request, exchange)).collect())
+    let mut exchanges = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?.exchanges;
+    exchanges.retain(|it| request.reach.has(&it.vhost));
+    let listing = Listing::select(request, &mut exchanges, |exchange| &exchange.name)?;
+    listing.answer(&exchanges, &|exchange: &v1::Exchange| shown(request, exchange)).await
 }
 
-pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::Exchange> {
-    let listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost: Some(vhost.to_owned()) }).await?;
-    let found = listed.exchanges.into_iter().find(|exchange| exchange.name == name_of(name));
-    Ok(found.ok_or_else(|| missing("exchange", name, vhost))?)
+pub(super) fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::Exchange> {
+    Ok(request.client.managed_host(vhost)?.find_exchange(name_of(name))?)
 }
 
 pub(super) async fn get(request: &Request, vhost: &str, name: &str) -> Result<Response> {
-    request.one(shown(request, &find(request, vhost, name).await?))
+    request.one(shown(request, &find(request, vhost, name)?))
 }
 
 pub(super) async fn put(request: &Request, vhost: &str, name: &str) -> Result<Response> {

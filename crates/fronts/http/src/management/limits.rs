@@ -11,7 +11,7 @@ use crate::problem::Result;
 pub(super) async fn of_users(request: &Request, name: Option<&str>) -> Result<Response> {
     let mut users = request.client.user_limits();
     users.retain(|(user, _)| name.is_none_or(|name| name == user));
-    request.many(users.iter().map(|(user, limits)| json!({"user": user, "value": limits_json(limits)})).collect())
+    request.many(users.iter().map(|(user, limits)| json!({"user": user, "value": limits_json(limits)})).collect()).await
 }
 
 pub(super) async fn of_vhosts(request: &Request, name: Option<&str>) -> Result<Response> {
@@ -22,7 +22,7 @@ pub(super) async fn of_vhosts(request: &Request, name: Option<&str>) -> Result<R
             listed.push(json!({"vhost": vhost, "value": limits_json(&limits)}));
         }
     }
-    request.many(listed)
+    request.many(listed).await
 }
 
 pub(super) async fn put(request: &Request, of: Limited, name: &str) -> Result<Response> {

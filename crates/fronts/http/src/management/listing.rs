@@ -1,13 +1,15 @@
 //! What a query selects of a list: names, an order, a page and columns.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 use axum::response::Response;
 use highwater_routing::pattern::{Effort, Matching, Pattern, escape};
+use highwater_service::management::ListRoom;
 use serde_json::{Value, json};
 
-use super::{Request, reply};
+use super::{Request, reply, reply_text};
 use crate::problem::{Problem, Result};
 
 const PAGE_SIZE_DEFAULT: usize = 100;
@@ -25,6 +27,7 @@ struct Page {
 pub(super) struct Listing<'a> {
     request: &'a Request,
     page: Option<Page>,
+    is_reversed: bool,
 }
 
 impl<'a> Listing<'a> {
@@ -35,36 +38,71 @@ impl<'a> Listing<'a> {
             retain_named(request, items, name)?;
             page = Some(Page::new(number, request.parameter("page_size"), total, items.len())?);
         }
+        let listing = Self { request, page, is_reversed: request.flag("sort_reverse")? };
         if request.parameter("sort").is_none() {
-            arrange(items, request, page)?;
+            listing.arrange(items);
         }
-        Ok(Self { request, page })
+        Ok(listing)
     }
 
-    pub(super) fn answer(self, mut items: Vec<Value>) -> Result<Response> {
+    pub(super) async fn answer<T: Sync>(self, items: &[T], shown: &(dyn Fn(&T) -> Value + Sync)) -> Result<Response> {
+        let text = self.request.client.build_list(&|room| self.text(items, shown, room)).await?;
+        Ok(reply_text(text))
+    }
+
+    fn text<T>(
+        &self,
+        items: &[T],
+        shown: &(dyn Fn(&T) -> Value + Sync),
+        room: &mut ListRoom,
+    ) -> highwater_service::Result<String> {
+        let mut items: Vec<&T> = items.iter().collect();
         if let Some(field) = self.request.parameter("sort") {
-            items.sort_by(|one, other| compare(at(one, field), at(other, field)));
-            arrange(&mut items, self.request, self.page)?;
+            let mut keyed: Vec<_> =
+                items.into_iter().map(|item| (at(&shown(item), field).map(sort_key), item)).collect();
+            keyed.sort_by(|(one, _), (other, _)| one.partial_cmp(other).unwrap_or(Ordering::Equal));
+            items = keyed.into_iter().map(|(_, item)| item).collect();
+            self.arrange(&mut items);
         }
-        let items: Vec<_> = items.into_iter().map(|item| columns(self.request, item)).collect();
-        Ok(reply(match self.page {
-            None => Value::Array(items),
-            Some(Page { number, size, total, filtered }) => json!({
-                "filtered_count": filtered, "item_count": items.len(), "items": items, "page": number,
-                "page_count": filtered.div_ceil(size), "page_size": size, "total_count": total,
-            }),
-        }))
+        let mut text = match self.page {
+            Some(page) => format!(r#"{{"filtered_count":{},"item_count":{},"items":"#, page.filtered, items.len()),
+            None => String::new(),
+        };
+        let fields = self.request.columns();
+        room.write(&mut text, items.into_iter().map(|item| only(&fields, shown(item))))?;
+        if let Some(Page { number, size, total, filtered }) = self.page {
+            let pages = filtered.div_ceil(size);
+            text += &format!(r#","page":{number},"page_count":{pages},"page_size":{size},"total_count":{total}}}"#);
+        }
+        Ok(text)
+    }
+
+    /// Turns a sorted list into the requested page.
+    fn arrange<T>(&self, items: &mut Vec<T>) {
+        if self.is_reversed {
+            items.reverse();
+        }
+        if let Some(Page { number, size, .. }) = self.page {
+            items.drain(..items.len().min((number - 1) * size));
+            items.truncate(size);
+        }
     }
 }
 
 impl Request {
-    /// Answers with a list that needs no further details.
-    pub(super) fn many(&self, mut items: Vec<Value>) -> Result<Response> {
-        Listing::select(self, &mut items, |item| item["name"].as_str().unwrap_or_default())?.answer(items)
+    /// Answers with a list whose items are JSON already.
+    pub(super) async fn many(&self, mut items: Vec<Value>) -> Result<Response> {
+        let listing = Listing::select(self, &mut items, |item| item["name"].as_str().unwrap_or_default())?;
+        listing.answer(&items, &Value::clone).await
     }
 
     pub(super) fn one(&self, item: Value) -> Result<Response> {
-        Ok(reply(columns(self, item)))
+        Ok(reply(only(&self.columns(), item)))
+    }
+
+    /// Returns each requested field once. Without any, all are wanted.
+    fn columns(&self) -> BTreeSet<&str> {
+        self.parameter("columns").map(|fields| fields.split(',').collect()).unwrap_or_default()
     }
 }
 
@@ -83,18 +121,6 @@ impl Page {
         }
         Ok(Self { number, size, total, filtered })
     }
-}
-
-/// Turns a sorted list into the requested page.
-fn arrange<T>(items: &mut Vec<T>, request: &Request, page: Option<Page>) -> Result<()> {
-    if request.flag("sort_reverse")? {
-        items.reverse();
-    }
-    if let Some(Page { number, size, .. }) = page {
-        items.drain(..items.len().min((number - 1) * size));
-        items.truncate(size);
-    }
-    Ok(())
 }
 
 fn retain_named<T>(request: &Request, items: &mut Vec<T>, name_of: fn(&T) -> &str) -> Result<()> {
@@ -117,15 +143,16 @@ fn at<'a>(item: &'a Value, field: &str) -> Option<&'a Value> {
     field.split('.').try_fold(item, |value, name| value.get(name))
 }
 
-fn compare(one: Option<&Value>, other: Option<&Value>) -> Ordering {
-    let [one, other] = [one, other].map(|value| value.map(|value| (value.as_f64(), value.as_bool(), value.as_str())));
-    one.partial_cmp(&other).unwrap_or(Ordering::Equal)
+fn sort_key(value: &Value) -> (Option<f64>, Option<bool>, Option<String>) {
+    (value.as_f64(), value.as_bool(), value.as_str().map(str::to_owned))
 }
 
-fn columns(request: &Request, item: Value) -> Value {
-    let Some(fields) = request.parameter("columns") else { return item };
+fn only(fields: &BTreeSet<&str>, item: Value) -> Value {
+    if fields.is_empty() {
+        return item;
+    }
     let mut kept = json!({});
-    for (field, value) in fields.split(',').filter_map(|field| Some((field, at(&item, field)?))) {
+    for (field, value) in fields.iter().filter_map(|field| Some((field, at(&item, field)?))) {
         let place = field
             .split('.')
             .try_fold(&mut kept, |outer, name| Some(outer.as_object_mut()?.entry(name).or_insert_with(|| json!({}))));

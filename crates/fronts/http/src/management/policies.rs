@@ -5,22 +5,23 @@ use highwater_definitions::policy_json;
 use highwater_proto::v1;
 use highwater_service::management::missing;
 
+use super::listing::Listing;
 use super::{Request, done};
 use crate::problem::Result;
 
-async fn all(request: &Request, vhost: Option<String>, is_operator: bool) -> Result<impl Iterator<Item = v1::Policy>> {
-    let mut listed = request.client.list_policies(v1::ListPoliciesRequest { vhost }).await?;
-    listed.policies.retain(|it| request.reach.has(&it.vhost));
-    Ok(listed.policies.into_iter().filter(move |policy| policy.operator == is_operator))
-}
-
 pub(super) async fn list(request: &Request, vhost: Option<String>, is_operator: bool) -> Result<Response> {
-    request.many(all(request, vhost, is_operator).await?.map(|policy| policy_json(&policy)).collect())
+    let mut policies = request.client.list_policies(v1::ListPoliciesRequest { vhost }).await?.policies;
+    policies.retain(|it| it.operator == is_operator && request.reach.has(&it.vhost));
+    let listing = Listing::select(request, &mut policies, |policy| &policy.name)?;
+    listing.answer(&policies, &policy_json).await
 }
 
 pub(super) async fn get(request: &Request, vhost: &str, name: &str, is_operator: bool) -> Result<Response> {
-    let found = all(request, Some(vhost.to_owned()), is_operator).await?.find(|policy| policy.name == name);
-    request.one(policy_json(&found.ok_or_else(|| missing("policy", name, vhost))?))
+    let host = request.client.managed_host(vhost)?;
+    if !request.reach.has(vhost) {
+        return Err(missing("policy", name, vhost).into());
+    }
+    request.one(policy_json(&host.find_policy(name, is_operator)?))
 }
 
 pub(super) async fn put(request: &Request, vhost: &str, name: &str, is_operator: bool) -> Result<Response> {

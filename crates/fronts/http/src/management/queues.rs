@@ -60,7 +60,7 @@ async fn count(request: &Request, queues: &mut [v1::NamedQueue]) -> Result<()> {
     Err(ApiError::new(ErrorCode::LeaderUnavailable, text).into())
 }
 
-pub(super) async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::NamedQueue>> {
+async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::NamedQueue>> {
     let mut listed =
         request.client.list_named_queues(v1::ListNamedQueuesRequest { vhost, ..Default::default() }).await?;
     listed.queues.retain(|it| request.reach.has(&it.vhost));
@@ -71,7 +71,7 @@ pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Res
     let mut queues = all(request, vhost).await?;
     let listing = Listing::select(request, &mut queues, |queue| &queue.name)?;
     count(request, &mut queues).await?;
-    listing.answer(queues.iter().map(shown).collect())
+    listing.answer(&queues, &shown).await
 }
 
 pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::NamedQueue> {

@@ -47,7 +47,7 @@ pub(super) async fn list(request: &Request, is_without_permissions: bool) -> Res
     let permitted = if is_without_permissions { selected(request, None, None, false)? } else { Vec::new() };
     let mut users = request.client.tagged_users()?;
     users.retain(|user| permitted.iter().all(|it| it.scope.user != user.name));
-    request.many(users.iter().map(shown).collect())
+    request.many(users.iter().map(shown).collect()).await
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
@@ -88,7 +88,7 @@ fn selected(
 pub(super) async fn permissions(request: &Request, vhost: Option<&str>, user: Option<&str>) -> Result<Response> {
     match selected(request, vhost, user, false)?.as_slice() {
         [only] if vhost.is_some() && user.is_some() => request.one(shown_permission(only)),
-        all => request.many(all.iter().map(shown_permission).collect()),
+        all => request.many(all.iter().map(shown_permission).collect()).await,
     }
 }
 
@@ -103,7 +103,7 @@ pub(super) async fn revoke(request: &Request, vhost: &str, user: &str) -> Result
 }
 
 pub(super) async fn topic_permissions(request: &Request, vhost: Option<&str>, user: Option<&str>) -> Result<Response> {
-    request.many(selected(request, vhost, user, true)?.iter().map(shown_permission).collect())
+    request.many(selected(request, vhost, user, true)?.iter().map(shown_permission).collect()).await
 }
 
 /// Sets a topic permission.

@@ -6,7 +6,7 @@ use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 
-use super::{Request, done, reply};
+use super::{Request, done, reply, reply_text};
 use crate::problem::{Problem, Result};
 
 fn shown(request: &Request, name: &str) -> Result<Value> {
@@ -15,7 +15,7 @@ fn shown(request: &Request, name: &str) -> Result<Value> {
 
 pub(super) async fn list(request: &Request) -> Result<Response> {
     let names = request.client.virtual_hosts().into_iter().filter(|name| request.reach.has(name));
-    request.many(names.filter_map(|name| shown(request, &name).ok()).collect())
+    request.many(names.filter_map(|name| shown(request, &name).ok()).collect()).await
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
@@ -49,7 +49,7 @@ pub(super) async fn delete(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn export(request: &Request, vhost: Option<String>) -> Result<Response> {
-    Ok(reply(highwater_definitions::export(&request.client, v1::ExportDefinitionsRequest { vhost }).await?.json))
+    Ok(reply_text(highwater_definitions::export(&request.client, v1::ExportDefinitionsRequest { vhost }).await?.json))
 }
 
 pub(super) async fn import(request: &Request, vhost: Option<String>) -> Result<Response> {

@@ -85,7 +85,12 @@ fn no_declaration_leads_to_a_queue_without_a_rule() {
         admin.bind(binding("team", "secret", "")).await.unwrap();
         let seen = format!(
             "{:?}",
-            (user.queues(), user.exchanges(), user.bindings(), user.route("team", "", None).await.unwrap())
+            (
+                user.queues(),
+                Vec::from_iter(user.exchanges(&user.service.router.image()).cloned()),
+                Vec::from_iter(user.bindings(&user.service.router.image()).cloned()),
+                user.route("team", "", None).await.unwrap()
+            )
         );
         assert!(seen.contains("team: jobs") && !seen.contains("secret") && !seen.contains("amq."), "{seen}");
     });

@@ -2,7 +2,6 @@
 
 use highwater_proto::v1;
 use highwater_routing::topology::SNS_VHOST;
-use highwater_service::management::missing;
 use highwater_service::queues::{AMQP_KIND, SQS_KIND};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -77,11 +76,12 @@ impl Page for Exchange {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let Self { vhost, name, key, headers, .. } = &self;
-        let all = visit.client.list_exchanges(v1::ListExchangesRequest { vhost: Some(vhost.clone()) }).await?.exchanges;
-        let exchange = all.iter().find(|it| it.name == *name).ok_or_else(|| missing("exchange", name, vhost))?;
-        let mut bindings =
-            visit.client.list_bindings(v1::ListBindingsRequest { vhost: Some(vhost.clone()) }).await?.bindings;
-        bindings.retain(|it| it.source == *name || (it.destination_kind == "exchange" && it.destination == *name));
+        let exchange = visit.client.managed_host(vhost)?.find_exchange(name)?;
+        let is_shown = |it: &v1::Binding| {
+            !it.source.is_empty()
+                && (it.source == *name || (it.destination_kind == "exchange" && it.destination == *name))
+        };
+        let bindings = visit.client.select_bindings(Some(vhost.clone()), &is_shown).await?;
         let targets = if self.route {
             self.targets(visit).await
         } else {
@@ -90,8 +90,8 @@ impl Page for Exchange {
         let is_sns = exchange.kind == SNS_KIND;
         let (kind, heading) = if is_sns { ("SNS topic", "Subscriptions") } else { ("Exchange", "Bindings") };
         let body = html! {
-            @if !is_sns { p { "Type " code { (exchange.kind) } " in virtual host " code { (vhost) } " " (features_of(exchange)) } }
-            (self.forms(visit, exchange))
+            @if !is_sns { p { "Type " code { (exchange.kind) } " in virtual host " code { (vhost) } " " (features_of(&exchange)) } }
+            (self.forms(visit, &exchange))
             h2 { "Where would a message go?" }
             form {
                 (hidden(&[("vhost", vhost.as_str()), ("name", name), ("route", "true")]))
