@@ -82,6 +82,9 @@ macro_rules! budgets {
 budgets! {
     /// Requests with records, on all fronts, from their first byte to their answer.
     ProduceRequests "produce_requests" = |sizes| four_fifths_of(sizes.produce_bytes);
+    /// The copies of a message for its queues, from their encoding until they are stored. It has no total, because SNS holds
+    /// its part while it waits for other nodes.
+    MessageCopies "message_copies" = |sizes| only_shares(sizes.produce_bytes);
     /// Answers until their clients have read them.
     Answers "answers" = |sizes| four_fifths_of(sizes.answer_bytes);
     /// Answers that are being fetched, or wait for their part of [`Budget::Answers`]. Their size is not known before.

@@ -4,6 +4,7 @@
 //! - Nothing on the stream waits for memory, so no client can hold up another.
 //! - When the stream ends, both sides detach every link that used it.
 
+mod originals;
 mod pieces;
 mod serve;
 

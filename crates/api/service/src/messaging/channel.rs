@@ -92,6 +92,8 @@ pub struct Channel {
     memory: Reservation,
     /// True if the next message is charged to the quota already.
     is_prepaid: bool,
+    /// See [`Channel::owed_bytes`].
+    owed_bytes: usize,
     _place: BytePermit,
 }
 
@@ -114,6 +116,7 @@ impl Channel {
             consumers,
             last_consumer: NO_CONSUMER,
             is_prepaid: false,
+            owed_bytes: 0,
             streams,
             deliveries,
             timeouts: Timeouts::default(),

@@ -79,7 +79,7 @@ impl Service {
     }
 
     async fn run_host(self, address: Address, replies: Option<Arc<Queue>>, mailbox: Mailbox<Inbound>) {
-        let mut links = Attached::new(mailbox.clone());
+        let mut links = Attached::new(mailbox.clone(), self.budgets.whole(Budget::MessageCopies));
         let ended = tokio::select! {
             biased;
             ended = self.host_in_scope(address, replies, &mut links) => ended,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use highwater_broker::queues::QueueError;
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_types::Offset;
+use highwater_types::{Offset, UserName};
 use tokio::time::{Sleep, sleep};
 
 use self::link::Link;
@@ -53,6 +53,8 @@ pub(crate) struct Links {
     /// Tells these links, and their publications, from those of all other channels.
     pub(super) owner: u64,
     client: String,
+    /// The user for whom the node itself publishes, whose shares the hosts charge.
+    pub(crate) on_behalf_of: Option<UserName>,
     prefetch: usize,
     links: BTreeMap<Address, Link>,
     /// The links that are attached, or are attaching.
@@ -78,6 +80,7 @@ impl Links {
             owner: folded(service.clock.unique_id().into_bytes()),
             service,
             client,
+            on_behalf_of: None,
             prefetch: 0,
             links,
             addresses,
@@ -259,7 +262,8 @@ impl Links {
         };
         let id = self.service.messaging.new_link_id();
         let attach = link.attachment(address, self.owner, self.client.clone(), self.prefetch);
-        let attach = Box::new(Attach { user: self.service.creator(), ..attach });
+        let user = self.service.creator().or_else(|| self.on_behalf_of.clone());
+        let attach = Box::new(Attach { user, ..attach });
         let attachment = Inbound::Attach(id, attach, Sink { link: id, mailbox: self.notices.clone() });
         let host = match node == self.service.router.node() {
             true => self.service.attach_here(address, attachment),

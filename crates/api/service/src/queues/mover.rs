@@ -4,7 +4,7 @@
 //! repeats the move with the same stamps. A message without a route waits for one if the rule for deleting says so.
 //! Otherwise it is discarded for good, and a durable queue keeps the newest of those for operators.
 //!
-//! Each target has a backlog of its own, so one that is full or away delays no other.
+//! Each target has a backlog of its own, so one that is full or away delays no other. Several can, at [`FURTHER_COPIES_MAX`].
 
 mod backlog;
 mod rule;
@@ -38,6 +38,8 @@ use crate::service::Service;
 pub(crate) const OVER_LENGTH: &str = "the queue exceeded its length limit";
 /// The most messages and bytes that are routed or sent at once.
 const MOVED_MAX: (usize, usize) = (1_000, 2 << 20);
+/// No more messages are routed while the backlogs have so many letters beyond one for each message.
+const FURTHER_COPIES_MAX: usize = 100_000;
 
 pub(super) struct Death {
     pub(super) offset: Offset,
@@ -174,13 +176,22 @@ impl Mover {
 
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
     pub(crate) async fn add_refused(&mut self, message: &Arc<Message>, memory: &ByteBudget) -> Result<()> {
-        if let Some(permit) = memory.try_acquire(message.size()) {
+        // It is not routed yet, but letters pile up only at targets that have a backlog.
+        let letter_bytes = self.backlogs.len() * size_of::<Letter>();
+        if let Some(permit) = memory.try_acquire(message.size() + letter_bytes) {
             let clock = &self.service.clock;
             let stamp = Stamp { id: clock.unique_id().as_u64_pair(), since: clock.now(), is_repeated: false };
             let source = Source::Refused { message: Arc::clone(message), _permit: Arc::new(permit) };
             self.route(
                 Body::Memory(Arc::clone(message)),
-                Letter { source, attempts: 0, reason: DeathReason::MaxLength, stamp, delay: Delay::default() },
+                Letter {
+                    source,
+                    attempts: 0,
+                    reason: DeathReason::MaxLength,
+                    stamp,
+                    delay: Delay::default(),
+                    copy: Arc::default(),
+                },
             )
             .await?;
         }
@@ -190,7 +201,7 @@ impl Mover {
     /// Is ready when there may be a next step.
     pub(crate) fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
         self.download.take_if(|download| download.as_mut().poll(context).is_ready());
-        let mut has_step = self.search_from.is_some() && self.download.is_none();
+        let mut has_step = self.search_from.is_some() && self.may_route();
         if let Some((pending, offsets)) = &mut self.dropping
             && pending.as_mut().poll(context)?.is_ready()
         {
@@ -226,7 +237,9 @@ impl Mover {
     }
 
     async fn take_steps(&mut self) -> Result<()> {
-        if let Some(start) = self.search_from.filter(|_| self.download.is_none()) {
+        if let Some(start) = self.search_from
+            && self.may_route()
+        {
             // The first message of a FIFO group may have died behind the search, together with later ones before it.
             self.search_from = self.route_some(if self.rule.is_fifo() { Offset::ZERO } else { start }).await?;
             self.is_resuming &= self.search_from.is_some();
@@ -252,6 +265,11 @@ impl Mover {
         Ok(())
     }
 
+    fn may_route(&self) -> bool {
+        let letters: usize = self.backlogs.values().map(Backlog::len).sum();
+        self.download.is_none() && letters < self.routed.len() + FURTHER_COPIES_MAX
+    }
+
     /// Routes the first new dead messages from an offset on, and returns where to go on.
     async fn route_some(&mut self, start: Offset) -> Result<Option<Offset>> {
         let routed = Arc::clone(&self.routed);
@@ -269,7 +287,7 @@ impl Mover {
         let ((new, revived), mut bytes) = (changes.await?, 0);
         revived.into_iter().for_each(|offset| self.forget(offset));
         for (count, death) in new.into_iter().enumerate() {
-            if count == MOVED_MAX.0 || bytes >= MOVED_MAX.1 {
+            if count == MOVED_MAX.0 || bytes >= MOVED_MAX.1 || !self.may_route() {
                 return Ok(Some(death.offset));
             }
             match self.records.read(&self.queue, death.offset, &[]).await {
@@ -288,7 +306,14 @@ impl Mover {
     async fn add(&mut self, &Death { offset, reason, attempts, at }: &Death, message: Option<Body>) -> Result<usize> {
         let sender = self.rule.sender() ^ at.as_ms().cast_unsigned();
         let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
-        let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay: Delay::default() };
+        let letter = Letter {
+            source: Source::Stored(offset),
+            reason,
+            attempts,
+            stamp,
+            delay: Delay::default(),
+            copy: Arc::default(),
+        };
         let size = message.as_ref().map_or(0, Body::size);
         let is_discarded =
             self.is_resuming && self.queue.has_copy(DISCARDED, offset) && !is_planted(Bug::DiscardedLetterMoved);

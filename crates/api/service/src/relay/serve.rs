@@ -11,6 +11,7 @@ use highwater_runtime::shutdown::Shutdown;
 use highwater_types::ErrorCode;
 use tokio::sync::mpsc::Sender;
 
+use super::originals::Originals;
 use super::pieces::{Reader, Writer};
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{Inbound, LinkId, Notice, Request, Sink};
@@ -27,6 +28,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The links of another node, with their ids on this node and their hosts.
 struct Served {
     links: BTreeMap<LinkId, (LinkId, Mailbox<Inbound>)>,
+    originals: Originals,
     shutdown: Shutdown,
 }
 
@@ -45,7 +47,8 @@ impl Service {
     /// Serves the links of another node until its stream ends.
     pub(crate) async fn serve_links(self, mut requests: Requests<Bytes>, answers: Sender<Answer<Bytes>>) -> Result<()> {
         let (mut reader, mut writer) = (Reader::default(), Writer::default());
-        let mut served = Served { links: BTreeMap::new(), shutdown: self.shutdown.clone() };
+        let mut served =
+            Served { links: BTreeMap::new(), originals: Originals::default(), shutdown: self.shutdown.clone() };
         let (notices, mut calls, mut waits) =
             (Mailbox::default(), FuturesUnordered::new(), BTreeMap::<LinkId, AbortHandle>::new());
         let mut checks = tokio::time::interval(SILENCE_MAX);
@@ -100,7 +103,16 @@ impl Service {
         }
     }
 
-    fn pass_to_host(&self, served: &mut Served, link: LinkId, request: Request, notices: &Mailbox<(LinkId, Notice)>) {
+    fn pass_to_host(
+        &self,
+        served: &mut Served,
+        link: LinkId,
+        mut request: Request,
+        notices: &Mailbox<(LinkId, Notice)>,
+    ) {
+        if let Request::Publish(publication) = &mut request {
+            served.originals.share(publication.stamp.id, &mut publication.message);
+        }
         if let Request::Attach(attach) = request {
             let (local, sink) = (self.messaging.new_link_id(), Sink { link, mailbox: notices.clone() });
             let host = self.attach_here(attach.address, Inbound::Attach(local, Box::new(attach), sink));

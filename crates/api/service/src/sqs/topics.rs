@@ -11,16 +11,23 @@ use highwater_proto::v1;
 use highwater_routing::filter::{Content, POLICY};
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Binding, Exchange, Request, SNS_VHOST, SUBSCRIPTION_ID};
+use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_types::{ErrorCode, Operation, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::{NewRecord, SqsService, Standing};
+use crate::produce::plain::bytes_at_most;
 use crate::topology::VirtualHost;
-use crate::{ApiError, Result, Service};
+use crate::{ApiError, Budget, Result, Service};
 
 /// The most queues that store their copies at a time, and the size that these copies should not exceed together.
 const QUEUES_AT_ONCE_MAX: usize = 64;
 const BYTES_AT_ONCE_MAX: usize = 4 << 20;
+/// The most bytes that JSON makes of one, and about what an envelope and its headers add.
+const ESCAPED_BYTES_MAX: usize = 6;
+const ENVELOPE_BYTES: usize = 4 << 10;
+/// A copy exists as a record and in a batch.
+const FORMS_OF_COPY: usize = 2;
 /// The work above which filtering could hold up an async thread: the bytes of the messages, for each subscription and each
 /// [`CONDITION_BYTES`] of its policy.
 const INLINE_WORK_MAX: usize = 64 << 10;
@@ -154,7 +161,11 @@ impl SqsService {
         copy: Copier<'_, M>,
     ) -> Result<Vec<(Arc<M>, v1::Record)>> {
         self.0.check("publish", &access(Operation::Write, &topic.exchange.name))?;
-        let stores = stream::iter(routed).map(|(subscription, messages)| self.deliver(subscription, messages, copy));
+        // These copies may wait for another node, so the hosts of AMQP's queues must not wait for the same share.
+        let holder = Holder::User(self.0.login().name().unwrap_or_default().into()).part("notifications");
+        let memory = self.0.budgets.share(Budget::MessageCopies, Some(&holder));
+        let stores = stream::iter(routed)
+            .map(|(subscription, messages)| self.deliver(subscription, messages, bytes, &memory, copy));
         // A queue that fails does not keep the message from the others.
         let results: Vec<_> =
             stores.buffer_unordered((BYTES_AT_ONCE_MAX / bytes.max(1)).clamp(1, QUEUES_AT_ONCE_MAX)).collect().await;
@@ -166,12 +177,17 @@ impl SqsService {
         &self,
         subscription: Subscription,
         messages: Vec<Arc<M>>,
+        bytes: usize,
+        memory: &ByteBudget,
         copy: Copier<'_, M>,
     ) -> Result<Vec<(Arc<M>, v1::Record)>> {
         let dead_letter_queue = self.0.router.image().dead_letter_queue_of(&subscription.binding).cloned();
         let fallback = dead_letter_queue.filter(|_| !subscription.is_of_endpoint());
         for queue in [subscription.queue.clone(), fallback].into_iter().flatten() {
-            let copies = messages.iter().map(|message| copy(message, &subscription, &queue)).collect();
+            let bytes_max = FORMS_OF_COPY * (ESCAPED_BYTES_MAX * bytes + ENVELOPE_BYTES * messages.len());
+            let mut permit = memory.acquire(bytes_max.min(memory.total())).await?;
+            let copies: Vec<NewRecord> = messages.iter().map(|message| copy(message, &subscription, &queue)).collect();
+            permit.shrink_to(copies.iter().map(|it| FORMS_OF_COPY * bytes_at_most(&it.record)).sum());
             match self.0.sqs_store(&queue, copies, true).await {
                 Ok(reply) => {
                     let original = |at: &u64| reply.originals.iter().find(|it| it.0.offset.unsigned_abs() == *at);

@@ -60,6 +60,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
             const STREAM: &str = "/highwater.v1.ProduceService/ProduceStream";
             (&[HttpBody(PUBLISH, 4 * MIB), GrpcMessage(STREAM, 4 * MIB), KafkaRequest(0, 4 * MIB)], ALL, user)
         }
+        // `tests/guards/test_stored_fanout.py` fills it.
+        Budget::MessageCopies => (&[], 0, user),
         Budget::Answers => (&[UnreadAnswers], 5 * MIB / 2, user),
         Budget::FetchedAnswers => (&[WaitingWorker, LongPoll], 0, user),
         Budget::ForwardedAnswers => (&[RemoteRead, RemoteReadStream], 0, user),

@@ -29,7 +29,7 @@ impl Task {
         }
         let pause = self.channel.prepay(&received.message);
         // Only the client can end a transaction, so the service limits those by itself.
-        let bytes = if self.is_transactional { 0 } else { received.message.size() };
+        let bytes = if self.is_transactional { 0 } else { received.message.size() + self.channel.owed_bytes() };
         let permits = match self.link.try_admit(bytes).filter(|_| pause.is_none()) {
             Some(permits) => permits,
             None => Box::pin(self.wait_for_admission(pause, bytes)).await?,

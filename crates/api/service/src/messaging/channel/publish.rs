@@ -17,6 +17,9 @@ use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp, WhenFull};
 use crate::queues::Delay;
 
+/// What a link and a host need to keep track of one copy of a message.
+const COPY_BYTES: usize = 512;
+
 /// The request of [`Channel::publish`].
 #[derive(Debug)]
 pub struct Publish {
@@ -59,6 +62,12 @@ impl Channel {
     pub fn prepay(&mut self, message: &Message) -> Option<BoxFuture<'static, ()>> {
         self.is_prepaid = true;
         self.service.payment(QuotaKind::ProducerByteRate, &|| message.size())
+    }
+
+    /// Returns what the permits of the next message have to cover beside it: the tracking of the last one's copies, whose
+    /// number was not known at its admission. Permits are returned in order, so they last until these copies are stored.
+    pub const fn owed_bytes(&self) -> usize {
+        self.owed_bytes
     }
 
     /// Sends a message to its queues. Waits only for the client's quota, and for routing that takes long.
@@ -106,6 +115,7 @@ impl Channel {
     }
 
     pub(super) fn send(&mut self, Outgoing { publish, addresses, delay }: Outgoing) {
+        self.owed_bytes = addresses.len().saturating_sub(1) * COPY_BYTES;
         let (sequence, mut message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
         if addresses.is_empty() && publish.is_mandatory {
             message.hide_keys();

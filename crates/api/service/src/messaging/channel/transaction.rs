@@ -14,6 +14,9 @@ use super::publish::Outgoing;
 use super::{Channel, Settlement};
 use crate::messaging::{MEMORY_SHARE_BYTES, Result};
 
+/// The memory for the tracking of copies at which a commit waits until they are stored.
+const OWED_BYTES_MAX: usize = 4 << 20;
+
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     publications: Vec<Outgoing>,
@@ -61,8 +64,7 @@ impl Channel {
             let Transaction { publications, settlements, .. } = self.end_transaction()?;
             self.check_events()?;
             self.confirms.has_refusal = false;
-            publications.into_iter().for_each(|outgoing| self.send(outgoing));
-            self.until_stored().await;
+            self.store_in_rounds(publications).await;
             if self.confirms.has_refusal {
                 return Err(Misuse::PartialCommit.into());
             }
@@ -70,6 +72,23 @@ impl Channel {
             settlements.into_iter().for_each(|(settled, settlement)| self.apply(settled, settlement));
             self.links.until_settled().await
         })
+    }
+
+    /// Stops early if the channel has failed.
+    async fn store_in_rounds(&mut self, publications: Vec<Outgoing>) {
+        let mut owed_bytes = 0;
+        for outgoing in publications {
+            self.send(outgoing);
+            owed_bytes += self.owed_bytes;
+            if owed_bytes >= OWED_BYTES_MAX {
+                owed_bytes = 0;
+                self.until_stored().await;
+                if self.check_events().is_err() {
+                    return;
+                }
+            }
+        }
+        self.until_stored().await;
     }
 
     /// Drops the publications of the transaction. Its messages are unacked again, and stay with the channel.

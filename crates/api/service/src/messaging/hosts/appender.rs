@@ -14,6 +14,7 @@ use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::topology::{QUEUE_GROUP, QueueKind, QueueOptions};
+use highwater_runtime::admission::ByteBudget;
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicPartition};
@@ -27,7 +28,7 @@ use crate::forward::is_elsewhere;
 use crate::local_replica::LocalReplica;
 use crate::messaging::protocol::{LinkId, Publication, Stored, WhenFull};
 use crate::service::Service;
-use crate::{ApiError, Budget, Result};
+use crate::{ApiError, Result};
 
 /// The size at which a batch is closed. A reader of one message decodes its whole batch.
 const BATCH_BYTES: usize = 128 << 10;
@@ -46,6 +47,15 @@ pub(super) struct Incoming {
 /// Returns the time to live that a message has in a queue.
 pub(super) fn ttl_ms_of(message: &Message, options: &QueueOptions) -> Option<u64> {
     expiration_ms(message).ok().flatten().into_iter().chain(options.message_ttl_ms).min()
+}
+
+/// Returns what a record keeps of a message. Only a queue can need the hidden keys again, for a dead letter.
+pub(super) fn as_stored(message: &Message, has_keys: bool) -> Cow<'_, Message> {
+    let mut stored = Cow::Borrowed(message);
+    if has_keys && message.has_hidden_keys() {
+        stored.to_mut().remove_hidden_keys();
+    }
+    stored
 }
 
 impl Incoming {
@@ -82,15 +92,9 @@ impl Incoming {
         self.ttl_ms.map(|ttl_ms| ttl_ms.saturating_add(self.publication.delay_ms))
     }
 
-    fn record_headers(
-        &self,
-        now: Timestamp,
-        topic: &str,
-        level: FeatureLevel,
-        out: &mut Vec<(Cow<'static, str>, Bytes)>,
-    ) {
+    /// Appends the headers that the queue adds to those of the message.
+    fn own_headers(&self, now: Timestamp, topic: &str, level: FeatureLevel, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
         let Publication { message, delay_ms, .. } = &self.publication;
-        message.record_headers(out);
         let mut for_all_ms = self.lifetime_ms();
         let mut for_queue_ms = None;
         if self.has_queue_ttl && level >= FeatureLevel::DELETION_RULE && !is_planted(Bug::QueueTtlShared) {
@@ -111,8 +115,8 @@ impl Incoming {
 pub(super) struct Appender {
     service: Service,
     pub(super) replica: LocalReplica,
-    /// True if the routing key becomes the key of the record.
-    has_keys: bool,
+    /// True if the routing key becomes the key of the record, as it does everywhere but in a queue.
+    pub(super) has_keys: bool,
     /// The latest death among the dead letters that have come as repetitions.
     pub(super) repeated_until: Option<Timestamp>,
     in_flight: VecDeque<(PendingAppend, Vec<Incoming>)>,
@@ -167,9 +171,11 @@ impl Appender {
             self.service.router.image().topic_by_id(self.replica.topic.id).cloned().ok_or_else(not_here)?;
         let mut rest = incoming.into_iter();
         while let Some(first) = rest.as_slice().first() {
-            let (room, (count, bytes)) = (self.room_for(first), self.next_batch(rest.as_slice()));
+            let room = self.room_for(first);
+            let memory = links.copies_of(first.link);
+            let (count, bytes) = self.next_batch(rest.as_slice());
             let batch: Vec<Incoming> = rest.by_ref().take(count).collect();
-            match self.queue(&batch, bytes, room).await {
+            match self.queue(&batch, bytes, room, memory).await {
                 Ok(pending) => self.in_flight.push_back((pending, batch)),
                 Err(error) => self.answer(batch, Err(error), links)?,
             }
@@ -206,9 +212,16 @@ impl Appender {
         (count, bytes)
     }
 
-    async fn queue(&mut self, batch: &[Incoming], bytes: usize, room: Room) -> Result<PendingAppend> {
-        // The channels hold the permits.
-        let permit = self.service.budget(Budget::ProduceRequests).acquire(0).await?;
+    async fn queue(
+        &mut self,
+        batch: &[Incoming],
+        bytes: usize,
+        room: Room,
+        memory: &ByteBudget,
+    ) -> Result<PendingAppend> {
+        // A channel's permit covers a message once, for all its queues. The partition returns this one by itself, so hosts
+        // cannot wait for each other.
+        let permit = memory.acquire(bytes.min(memory.total())).await?;
         let options = AppendOptions::of_queue(permit, room);
         self.replica.append(&self.service, self.encode(batch, bytes)?, options).await
     }
@@ -218,10 +231,11 @@ impl Appender {
         let (mut found, mut headers) = (Vec::new(), Vec::new());
         let level = self.replica.handle.replica().feature_level();
         for incoming in batch {
-            incoming.record_headers(now, self.replica.topic.name.as_str(), level, &mut found);
+            let message = &incoming.publication.message;
+            as_stored(message, self.has_keys).record_headers(&mut found);
+            incoming.own_headers(now, self.replica.topic.name.as_str(), level, &mut found);
             headers.clear();
             headers.extend(found.drain(..).map(|(name, value)| (name, Some(value))));
-            let message = &incoming.publication.message;
             let key = Some(message.routing_key.as_bytes()).filter(|key| self.has_keys && !key.is_empty());
             builder.append(now, key, Some(&message.body), &headers)?;
         }

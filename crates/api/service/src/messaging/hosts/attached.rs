@@ -2,23 +2,39 @@
 
 use std::collections::BTreeMap;
 
+use highwater_runtime::admission::{ByteBudget, Holder};
+
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{Inbound, LinkId, Notice, Request, Sink, Stored};
 
 /// A publication by its link and its sequence there.
 pub(super) type Receipt = (LinkId, u64);
 
+struct Link {
+    owner: u64,
+    sink: Sink,
+    /// Its user's share of the memory for copies.
+    copies: ByteBudget,
+}
+
 pub(super) struct Attached {
     pub(super) mailbox: Mailbox<Inbound>,
-    /// Each link with its owner.
-    sinks: BTreeMap<LinkId, (u64, Sink)>,
+    sinks: BTreeMap<LinkId, Link>,
+    /// The share of the memory for copies that all links without a user have together.
+    copies: ByteBudget,
     /// True once the host has been told to stop.
     pub(super) is_stopped: bool,
 }
 
 impl Attached {
-    pub(super) const fn new(mailbox: Mailbox<Inbound>) -> Self {
-        Self { mailbox, sinks: BTreeMap::new(), is_stopped: false }
+    pub(super) fn new(mailbox: Mailbox<Inbound>, copies: &ByteBudget) -> Self {
+        let copies = copies.share_of(Some(&Holder::User("".into())));
+        Self { mailbox, sinks: BTreeMap::new(), copies, is_stopped: false }
+    }
+
+    /// Returns the memory in which the publications of a link are encoded.
+    pub(super) fn copies_of(&self, link: LinkId) -> &ByteBudget {
+        self.sinks.get(&link).map_or(&self.copies, |link| &link.copies)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -38,10 +54,11 @@ impl Attached {
         match inbound {
             Inbound::Attach(link, attach, sink) => {
                 sink.send(Notice::Attached {});
-                for (_, (_, replaced)) in self.sinks.extract_if(.., |_, (owner, _)| *owner == attach.owner) {
-                    replaced.detach("its channel has attached again");
+                for (_, replaced) in self.sinks.extract_if(.., |_, other| other.owner == attach.owner) {
+                    replaced.sink.detach("its channel has attached again");
                 }
-                self.sinks.insert(link, (attach.owner, sink));
+                let copies = self.copies.share_of(Some(&Holder::User(attach.user.clone().unwrap_or_default())));
+                self.sinks.insert(link, Link { owner: attach.owner, sink, copies });
                 Some((link, Request::Attach(*attach)))
             }
             Inbound::Request(link, request @ Request::Detach {}) => self.sinks.remove(&link).map(|_| (link, request)),
@@ -55,7 +72,7 @@ impl Attached {
     }
 
     pub(super) fn send(&self, link: LinkId, notice: Notice) {
-        if let Some((_, sink)) = self.sinks.get(&link) {
+        if let Some(Link { sink, .. }) = self.sinks.get(&link) {
             sink.send(notice);
         }
     }
@@ -71,6 +88,6 @@ impl Attached {
     }
 
     pub(super) fn detach_all(self, reason: &str) {
-        self.sinks.values().for_each(|(_, sink)| sink.detach(reason));
+        self.sinks.values().for_each(|link| link.sink.detach(reason));
     }
 }

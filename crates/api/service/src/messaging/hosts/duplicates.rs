@@ -21,7 +21,7 @@ use highwater_types::batch::Record;
 use highwater_types::{Offset, Timestamp};
 use tokio::time::timeout;
 
-use super::appender::{Appender, Incoming};
+use super::appender::{Appender, Incoming, as_stored};
 use super::attached::Attached;
 use crate::Result;
 use crate::messaging::protocol::{Stamp, Stored};
@@ -52,7 +52,7 @@ impl Appender {
         let Some(since) = repeated.clone().map(|one| one.stamp.since).min() else { return Ok(()) };
         let wanted = repeated.map(|one| (id_of(&one.stamp), Arc::clone(&one.message))).collect();
         poll_fn(|context| self.poll_confirm(context, links)).await?;
-        let found = Box::pin(search(&self.replica.handle, since, wanted)).await?;
+        let found = Box::pin(search(&self.replica.handle, since, wanted, self.has_keys)).await?;
         let stored = incoming.extract_if(.., |one| found.contains(&id_of(&one.publication.stamp)));
         links.confirm(&stored.map(|one| one.receipt()).collect::<Vec<_>>(), &Stored::Yes {});
         Ok(())
@@ -81,6 +81,7 @@ async fn search(
     handle: &PartitionHandle,
     since: Timestamp,
     mut wanted: BTreeMap<Bytes, Arc<Message>>,
+    has_keys: bool,
 ) -> Result<BTreeSet<Bytes>> {
     let lookup = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS))));
     let first = match timeout(BUCKET_WAIT, lookup).await {
@@ -101,7 +102,7 @@ async fn search(
             }
             read => read?,
         };
-        found.extend(records.iter().filter_map(|record| take_stored(&mut wanted, record)));
+        found.extend(records.iter().filter_map(|record| take_stored(&mut wanted, record, has_keys)));
         next += searched.max(1) as u64;
         tokio::task::yield_now().await;
     }
@@ -109,10 +110,10 @@ async fn search(
 }
 
 /// Removes the publication that a record stores, and returns its id.
-fn take_stored(wanted: &mut BTreeMap<Bytes, Arc<Message>>, record: &Record) -> Option<Bytes> {
+fn take_stored(wanted: &mut BTreeMap<Bytes, Arc<Message>>, record: &Record, has_keys: bool) -> Option<Bytes> {
     // The id is the last header.
     let id = record.headers.last().filter(|last| last.name.as_str() == PUBLICATION)?.value.as_ref()?;
-    wanted.get(id).filter(|message| ***message == Message::from_record(record, ""))?;
+    wanted.get(id).filter(|message| *as_stored(message, has_keys) == Message::from_record(record, ""))?;
     wanted.remove_entry(id).map(|(id, _)| id)
 }
 
@@ -134,7 +135,7 @@ mod tests {
             records(builder.finish().unwrap()).unwrap().next().unwrap().unwrap()
         };
         let mut wanted = BTreeMap::from([("id".into(), Arc::new(message.clone()))]);
-        assert_eq!(take_stored(&mut wanted, &record_with(b"forged")), None);
-        assert_eq!(take_stored(&mut wanted, &record_with(b"real")), Some("id".into()));
+        assert_eq!(take_stored(&mut wanted, &record_with(b"forged"), false), None);
+        assert_eq!(take_stored(&mut wanted, &record_with(b"real"), false), Some("id".into()));
     }
 }

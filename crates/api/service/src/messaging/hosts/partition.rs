@@ -31,11 +31,7 @@ pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Att
         let mut incoming = Vec::new();
         for (link, request) in links.take_requests() {
             match request {
-                Request::Publish(mut publication) => {
-                    // Only a queue can need them again, for a dead letter.
-                    publication.message.hide_keys();
-                    incoming.push(Incoming::new(link, publication, &options));
-                }
+                Request::Publish(publication) => incoming.push(Incoming::new(link, publication, &options)),
                 Request::Call(_) => {
                     let (ready, published) = (handle.record_count(), handle.written_count());
                     let status = QueueStatus { ready, published, ..QueueStatus::default() };

@@ -2,7 +2,7 @@
 //! takes none costs little memory.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::{MOVED_MAX, Rule, death_of};
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Stamp, Stored};
 use crate::queues::{Body, Delay, LocalQueue, Records};
-use crate::{Result, Service};
+use crate::{Result, Service, locked};
 
 const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
 /// The length of an attempt from which its target counts as away.
@@ -31,6 +31,8 @@ pub(super) struct Letter {
     pub(super) attempts: u32,
     pub(super) stamp: Stamp,
     pub(super) delay: Delay,
+    /// The message that is on its way to some target, and that the others share.
+    pub(super) copy: Arc<Mutex<Weak<Message>>>,
 }
 
 #[derive(Clone)]
@@ -92,7 +94,10 @@ impl HoldUp {
 impl Backlog {
     /// Letters that an earlier mover has left count as held up, until an attempt shows otherwise.
     pub(super) fn new(service: &Service, rule: Rule, address: Address, is_resumed: bool) -> Self {
-        let links = Some(Links::new(service.clone(), String::new()));
+        let mut links = Links::new(service.clone(), String::new());
+        if let Rule::Exchange(queue) = &rule {
+            links.on_behalf_of.clone_from(&queue.creator.0);
+        }
         Self {
             address,
             rule,
@@ -100,7 +105,7 @@ impl Backlog {
             letters: VecDeque::new(),
             set_aside: VecDeque::new(),
             has_warned: false,
-            links,
+            links: Some(links),
             attempt: None,
             pause: None,
             hold_up: HoldUp { lasts: is_resumed, waiting: 0 },
@@ -110,6 +115,10 @@ impl Backlog {
 
     pub(super) fn push(&mut self, letter: Letter) {
         self.letters.push_back(letter);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.letters.len() + self.set_aside.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -191,7 +200,7 @@ impl Backlog {
         let (mut dead, mut gone): (Vec<Letter>, Vec<Letter>) = sorted.await?;
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while let Some(letter) = dead.get(copies.len()).filter(|_| bytes <= bytes_max) {
-            let Poll::Ready(message) = self.read(queue, records, &letter.source).await? else { break };
+            let Poll::Ready(message) = self.copy_for(queue, records, letter).await? else { break };
             let Some(message) = message else {
                 gone.push(dead.remove(copies.len()));
                 continue;
@@ -209,6 +218,23 @@ impl Backlog {
             self.attempt = Some(self.rule.store(links, self.address, copies, queue.confirm_leader()));
         }
         Ok(gone)
+    }
+
+    /// Returns what the target gets. The message is read only if no other target is getting it.
+    async fn copy_for(
+        &mut self,
+        queue: &LocalQueue,
+        records: &mut Records,
+        letter: &Letter,
+    ) -> Result<Poll<Option<Body>>> {
+        let shared = locked(&letter.copy).upgrade();
+        if let Some(copy) = shared {
+            return Ok(Poll::Ready(Some(Body::Memory(copy))));
+        }
+        Ok(match self.read(queue, records, &letter.source).await? {
+            Poll::Ready(Some(body)) => Poll::Ready(Some(self.rule.prepare(letter, body))),
+            other => other,
+        })
     }
 
     /// Is pending, and pauses the backlog, if the message has to come from the bucket or is damaged.

@@ -16,7 +16,7 @@ use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
 use crate::queues::{Body, Pending, route_message};
 use crate::sqs::{partition_of, record};
-use crate::{Result, Service};
+use crate::{Result, Service, locked};
 
 #[derive(Clone, PartialEq)]
 pub(crate) enum Rule {
@@ -79,6 +79,14 @@ impl Rule {
         })
     }
 
+    /// Returns what [`Self::store`] takes for a dead message, and offers it to the other targets of its letter.
+    pub(super) fn prepare(&self, letter: &Letter, body: Body) -> Body {
+        let Self::Exchange(queue) = self else { return body };
+        let copy = Arc::new(copy_of(queue, letter, body));
+        *locked(&letter.copy) = Arc::downgrade(&copy);
+        Body::Memory(copy)
+    }
+
     /// Stores each copy once, and returns the outcomes in order.
     pub(super) fn store(
         &self,
@@ -94,7 +102,8 @@ impl Rule {
                     // Otherwise a client could write to a full disk through a queue in memory, or one that refuses.
                     let frees_disk = queue.topic().is_some() && matches!(letter.source, Source::Stored(_));
                     let when_full = if frees_disk { WhenFull::Overdraw } else { WhenFull::Refuse };
-                    let (message, delay_ms) = (Arc::new(copy_of(&queue, &letter, body)), letter.delay.ms_at(address));
+                    let message = body.into_message(&queue.name);
+                    let delay_ms = letter.delay.ms_at(address);
                     Publication { sequence, message, delay_ms, is_dead_letter: true, stamp: letter.stamp, when_full }
                 };
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
