@@ -20,7 +20,7 @@ fn no_request_to_the_http_port_stops_a_node() {
 
 #[test]
 fn no_stored_data_stops_a_node() {
-    run_pytest("guards", &[WAIT, "test_stored.py"], |_| {});
+    run_pytest("guards", &[WAIT, "test_stored.py", "test_stored_lists.py", "test_stored_fanout.py"], |_| {});
 }
 
 #[test]

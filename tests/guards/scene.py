@@ -178,6 +178,6 @@ class Scene:
         self.nodes.spawn()
         self._cap()
         self.nodes.start()
-        until("all partitions have leaders", lambda: "no leader" not in self.nodes.output("health"))
+        until("all partitions have leaders", lambda: "no leader" not in self.nodes.output("cluster health"))
         self._other = self.redis("other")
         self.check_writes()

@@ -31,13 +31,17 @@ def test_groups_read_ahead_only_as_far_as_the_memory_allows(scene):
     scene.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 4})
     queues = [f"/v1/queues/app-wide/{group}" for group in GROUPS]
     produce(scene, "app-wide", 40_000)
+    for queue in queues:
+        scene.ask("PUT", queue, {})
 
-    def fill():
+    def receive():
+        # New records wake all groups of their partitions at once.
+        produce(scene, "app-wide", 4 * BATCH)
         return all(scene.ask("POST", f"{queue}/receive", {"wait": "20s"})["messages"] for queue in queues)
 
-    assert scene.withstands("one group after the other", fill) is True
+    assert scene.withstands("receive", receive) is True
     scene.restart()
-    assert scene.withstands("all groups at once", lambda: produce(scene, "app-wide", 4_000) or fill()) is True
+    assert scene.withstands("receive after a restart", receive) is True
     check_queue_of_other(scene)
 
 
@@ -65,19 +69,19 @@ def test_dead_letters_stop_their_queue_before_they_fill_the_memory(scene):
     scene.nodes.command(f"queue set {APP} --group {APP} --max-dead 1000000 --breaker off")
 
     def receive():
-        return scene.ask("POST", f"{queue}/receive", {"max": BATCH, "wait": "1s", "worker": "w" * 200})["messages"]
+        return scene.ask("POST", f"{queue}/receive", {"max": BATCH, "wait": "5s", "worker": "w" * 200})["messages"]
 
     def fill():
         for _ in range(MEMORY_BYTES // (BATCH * 512)):
             produce(scene, APP, BATCH)
             rejected = [{"lease": message["lease"], "reason": "x" * 512} for message in receive()]
-            if rejected:
-                scene.ask("POST", f"{queue}/settle", {"reject": rejected})
-            elif "share of memory" in scene.nodes.output("health"):
+            if not rejected:
                 return True
+            scene.ask("POST", f"{queue}/settle", {"reject": rejected})
         return False
 
     assert scene.withstands("reject", fill) is True
+    until("health names the cause", lambda: not receive() and "share of memory" in scene.nodes.output("cluster health"))
     scene.restart()
     check_queue_of_other(scene)
     scene.nodes.command(f"dlq drop {APP} --group {APP} --yes")

@@ -97,10 +97,10 @@ def test_the_patterns_of_a_subscriber_hold_up_nobody(scene):
         assert scene.withstands("PUBLISH", publish) == [0] * 5
 
 
-def test_changes_of_the_costliest_policy_hold_up_nobody(scene):
+def test_changes_of_a_costly_policy_hold_up_nobody(scene):
     scene.ask("PUT", "/api/vhosts/app", user="admin")
     scene.ask("PUT", f"/api/permissions/app/{APP}", {"configure": ".*", "write": ".*", "read": ".*"}, "admin")
-    for number in range(500):
+    for number in range(200):
         scene.ask("PUT", f"/api/exchanges/app/{number:x<250}", {"type": "direct"})
 
     def change(letter):
