@@ -5,7 +5,7 @@ from redis import ResponseError
 
 import over_grpc
 from nodes import until
-from scene import APP, MEMORY_BYTES, STREAM
+from scene import APP, MEMORY_BYTES, STREAM, authorization
 
 BATCH = 250
 GROUPS = [f"app{number}" for number in range(250)]
@@ -59,6 +59,8 @@ def test_pending_entries_are_refused_before_they_fill_the_memory(scene):
     with pytest.raises(ResponseError, match="share of memory"):
         scene.withstands("XREADGROUP", fill)
     check_queue_of_other(scene)
+    scene.nodes.command(f"topic alter {APP} --partitions 2")
+    assert scene.http("PUT", f"/v1/queues/{APP}/app-new", b"{}", authorization(APP))[0] == 409
     redis.xgroup_destroy(STREAM, GROUPS[0])
     assert len(redis.xreadgroup(GROUPS[-1], APP, {STREAM: ">"}, 100)[0][1]) == 100
     scene.restart()

@@ -9,7 +9,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use highwater_metadata::TopicHolder;
 use highwater_types::shares::may_hold;
@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use self::eviction::Evictable;
 use self::queues::QueueBudget;
+pub use self::queues::creator_hash;
 pub(crate) use self::queues::{ImageCharges, QueueCharge};
 
 /// A topic's holder has used up its share. Nothing was stored.
@@ -90,7 +91,7 @@ impl StateMemory {
     }
 
     fn charge(&self, holder: TopicHolder) -> Charge {
-        Charge { memory: self.clone(), holder, parts: Default::default() }
+        Charge { memory: self.clone(), holder, queue_holder: OnceLock::new(), parts: Default::default() }
     }
 
     fn held(&self) -> MutexGuard<'_, Held<TopicHolder>> {
@@ -115,6 +116,7 @@ const PARTS: [Part; 4] = [Part::Kept, Part::Keys, Part::Results, Part::Producers
 pub(crate) struct Charge {
     memory: StateMemory,
     holder: TopicHolder,
+    queue_holder: OnceLock<queues::Holder>,
     parts: [AtomicUsize; PARTS.len()],
 }
 

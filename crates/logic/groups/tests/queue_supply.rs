@@ -67,7 +67,7 @@ fn dead_messages_stop_a_queue_without_memory_and_none_is_lost() {
     assert_eq!(work_until_stalled(&mut leader, &failure()), Some(Stall::DeadFull));
     assert!(leader.queue().bytes() + leader.leases().bytes_with(0) < 32 << 10);
     let dead = leader.queue().entry(Offset::ZERO).unwrap();
-    assert_eq!((dead.attempts, dead.journal.len()), (30, 2));
+    assert!(dead.journal.iter().map(|attempt| attempt.number).eq([1, 30]));
 
     leader.ask(Command::Redrive { ranges: vec![OffsetRange::new(Offset::ZERO, Offset::MAX)] });
     work_until_stalled(&mut leader, &Outcome::Ack);

@@ -1,11 +1,11 @@
 //! Operations on queue groups: creates, configures, pauses, purges and deletes them, and reschedules or cancels single
 //! messages.
 
+use highwater_broker::state_memory::creator_hash;
 use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason, ShareConfig};
 use highwater_proto::{Method, methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicName};
 use prost::Message;
-use ring::digest::{SHA256, digest};
 
 use super::outcomes::mismatched;
 use super::partitions::{LedPartition, PartitionRequest, offset_of};
@@ -195,8 +195,7 @@ impl Service {
 
     /// Returns the settings of a new queue group that counts against the client's share.
     pub(crate) fn with_creator(&self, config: QueueConfig) -> QueueConfig {
-        let hash = self.creator().and_then(|user| digest(&SHA256, user.as_bytes()).as_ref().first_chunk().copied());
-        QueueConfig { creator: hash.map(u64::from_be_bytes), ..config }
+        QueueConfig { creator: self.creator().map(|user| creator_hash(&user)), ..config }
     }
 
     async fn set_in_partitions(&self, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {

@@ -175,6 +175,10 @@ async fn change_all<A, F: Future<Output = Result<A>>>(count: u32, change: impl F
     }
     match errors.into_iter().min_by_key(|error| error.code != ErrorCode::OutcomeUnknown) {
         Some(error) if answers.is_empty() => Err(error),
+        // A repetition would fail in the same way.
+        Some(error) if error.code == ErrorCode::GroupLimit => {
+            Err(ApiError::new(error.code, format!("only some of the {count} partitions have the group: {error}")))
+        }
         Some(error) => Err(done_in_part(&format!("{} of {count} partitions are changed", answers.len()), &error)),
         None => missing.filter(|_| answers.is_empty()).map_or(Ok(answers), Err),
     }

@@ -35,7 +35,8 @@ impl QueueGroups {
         if creators.len() >= GROUPS_MAX {
             return Err(QueueError::TooManyGroups { max: GROUPS_MAX, whose: "in all" });
         }
-        if self.reader.memory.supply(config.creator) == Supply::Exhausted {
+        // The limit of replicas bounds the first groups, without which a declared queue could take no message.
+        if !creators.is_empty() && self.reader.memory.supply(config.creator) == Supply::Exhausted {
             return Err(QueueError::NoQueueMemory);
         }
         let record = QueueRecord::create(group, config, start);

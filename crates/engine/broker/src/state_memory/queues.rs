@@ -7,18 +7,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_groups::queue::{GroupId, QueuesImage, Supply};
 use highwater_metadata::TopicHolder;
+use highwater_types::TopicName;
 use highwater_types::shares::may_hold;
+use ring::digest::{SHA256, digest};
 
-use super::{Account, Held};
+use super::{Account, Charge, Held};
 
 /// Sizes are counted in these steps, so that few changes need the lock of the budget.
 const STEP_BYTES: usize = 2 << 10;
 
 /// A queue counts against its creator, so that the readers of a topic cannot use up each other's shares.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Holder {
+pub(super) enum Holder {
     Creator(u64),
-    OfTopic(TopicHolder),
+    Topic(TopicName),
 }
 
 #[derive(Debug)]
@@ -72,15 +74,27 @@ impl QueueBudget {
     }
 }
 
-fn holder_of(creator: Option<u64>, topic: &TopicHolder) -> Holder {
-    creator.map_or_else(|| Holder::OfTopic(topic.clone()), Holder::Creator)
+/// Returns what a queue group stores about the user who has created it.
+pub fn creator_hash(user: &str) -> u64 {
+    digest(&SHA256, user.as_bytes()).as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+impl Charge {
+    /// The group of a declared queue has no creator, and counts against that of its topic.
+    fn holder_of(&self, creator: Option<u64>) -> Holder {
+        let of_topic = || match &self.holder {
+            TopicHolder::User(user) => Holder::Creator(creator_hash(user)),
+            TopicHolder::Topic(name) => Holder::Topic(name.clone()),
+        };
+        creator.map_or_else(|| self.queue_holder.get_or_init(of_topic).clone(), Holder::Creator)
+    }
 }
 
 impl Account {
     /// Returns the supply for a queue with this creator.
     pub(crate) fn supply(&self, creator: Option<u64>) -> Supply {
         let Some(own) = &self.0 else { return Supply::Enough };
-        own.memory.0.queues.supply(|| holder_of(creator, &own.holder))
+        own.memory.0.queues.supply(|| own.holder_of(creator))
     }
 
     /// Returns an empty charge for a queue with this creator.
@@ -104,7 +118,7 @@ impl QueueCharge {
         if old != new
             && let Some(own) = &self.account.0
         {
-            own.memory.0.queues.replace(&holder_of(self.creator, &own.holder), old, new);
+            own.memory.0.queues.replace(&own.holder_of(self.creator), old, new);
         }
     }
 }

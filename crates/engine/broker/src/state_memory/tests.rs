@@ -47,4 +47,6 @@ fn a_queue_beyond_the_share_of_its_creator_does_not_slow_down_the_other_readers_
     }
     drop(greedy);
     assert_eq!(account.supply(Some(7)), Supply::Enough);
+    modest.set(99 << 20);
+    assert_eq!(account.supply(Some(creator_hash("owner"))), Supply::Exhausted, "a user has one share");
 }

@@ -216,7 +216,7 @@ impl LeaseTable {
         let is_probe = self.breaker.is_probe(offset);
         let attempts = self.attempts.count(view.queue, offset).saturating_add(u32::from(!is_probe));
         let may_retry = is_probe || view.config().retries_without_limit || attempts < view.config().attempts_max;
-        let attempt = self.attempt(step, lease, entry.map_or(1, Entry::next_number), reason);
+        let attempt = self.attempt(step, lease, attempts, reason);
         let after_ms = match failure {
             Failure::Retry { after_ms } if may_retry => {
                 Some(after_ms.unwrap_or(view.config().backoff.after_ms(attempts.max(1))).min(limits::BACKOFF_MS_MAX))
@@ -244,7 +244,9 @@ impl LeaseTable {
         settled
     }
 
-    pub(super) fn attempt(&self, step: &Step<'_>, lease: &ActiveLease, number: u32, reason: Reason) -> Attempt {
+    /// Describes the last of so many `attempts`, of which the journal may lack some.
+    pub(super) fn attempt(&self, step: &Step<'_>, lease: &ActiveLease, attempts: u32, reason: Reason) -> Attempt {
+        let number = step.view.queue.entry(lease.slot.offset).map_or(1, Entry::next_number).max(attempts);
         let duration_ms = step.view.now().get().saturating_sub(lease.since.get());
         let worker = match lease.slot.state {
             State::Leased { worker, .. } => self.workers.name(worker).cloned(),

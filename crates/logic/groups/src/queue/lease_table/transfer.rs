@@ -9,7 +9,7 @@ use super::assignments::{Message, before};
 use super::settle::ActiveLease;
 use super::step::Step;
 use crate::queue::assignment::{Assigned, Count, Reassigned, Selection, Transfer};
-use crate::queue::{DeathCause, Entry, Moment, Reason, limits};
+use crate::queue::{DeathCause, Moment, Reason, limits};
 
 /// How many candidates [`Selection::From`] looks at for each message that is wanted.
 const CANDIDATES_PER_MESSAGE: usize = 10;
@@ -117,8 +117,7 @@ impl LeaseTable {
 
     fn die_of_deliveries(&mut self, step: &mut Step<'_>, lease: &ActiveLease, deliveries: u64) {
         let (offset, attempts) = (lease.slot.offset, u32::try_from(deliveries).unwrap_or(u32::MAX));
-        let number = step.view.queue.entry(offset).map_or(1, Entry::next_number).max(attempts);
-        let attempt = self.attempt(step, lease, number, Reason::new("the message was not acked"));
+        let attempt = self.attempt(step, lease, attempts, Reason::new("the message was not acked"));
         self.lock(lease, false, Moment::default());
         step.record_death(offset, attempts, DeathCause::AttemptsSpent, attempt);
     }
