@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use highwater_notation::cell;
+use highwater_notation::shown::{printable, printable_lines};
 use highwater_proto::v1;
 use highwater_runtime as runtime;
 use maud::{Markup, html};
@@ -160,6 +161,7 @@ fn cells(partition: u32, offset: i64, record: Option<&v1::Record>) -> Result<Vec
     let place = [partition.to_string(), offset.to_string()];
     let Some(record) = record else { return Ok([&place[..], &vec![String::new(); 4]].concat()) };
     let headers = serde_json::to_string(&Headers(&record.headers)).map_err(Problem::internal)?;
+    let headers = printable(&headers);
     let texts =
         [cell::of_bytes(record.key.as_deref()), cell::of_bytes(record.value.as_deref()), cell::of_text(&headers)];
     Ok(place.into_iter().chain([time(record.timestamp_ms())]).chain(texts).collect())
@@ -172,6 +174,20 @@ fn dead_cells(dead: &v1::DeadMessage) -> Result<Vec<String>> {
         (Reason::Given(_), Some(last)) => last.reason.as_str(),
         (other, _) => other.text(),
     };
-    cells.extend([time(died_at_ms(dead)), last.map_or(0, |last| last.number).to_string(), cell::of_text(reason)]);
+    let reason = cell::of_text(&printable_lines(reason));
+    cells.extend([time(died_at_ms(dead)), last.map_or(0, |last| last.number).to_string(), reason]);
     Ok(cells)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_of_a_dead_letter_has_no_active_characters() {
+        let journal = vec![v1::Attempt { reason: "a\u{1b}[2J\u{202e}\nb".to_owned(), ..Default::default() }];
+        let status = Some(v1::MessageStatus { journal, ..Default::default() });
+        let cells = dead_cells(&v1::DeadMessage { status, ..Default::default() }).ok().unwrap();
+        assert_eq!(cells.last().unwrap(), "a\\u001b[2J\\u202e\nb");
+    }
 }
