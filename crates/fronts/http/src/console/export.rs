@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn the_reason_of_a_dead_letter_has_no_active_characters() {
-        let journal = vec![v1::Attempt { reason: "a\u{1b}[2J\u{202e}\nb".to_owned(), ..Default::default() }];
+        let journal = vec![v1::QueueAttempt { reason: "a\u{1b}[2J\u{202e}\nb".to_owned(), ..Default::default() }];
         let status = Some(v1::MessageStatus { journal, ..Default::default() });
         let cells = dead_cells(&v1::DeadMessage { status, ..Default::default() }).ok().unwrap();
         assert_eq!(cells.last().unwrap(), "a\\u001b[2J\\u202e\nb");
