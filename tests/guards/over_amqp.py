@@ -1,6 +1,7 @@
 """The methods of AMQP. Their usual arguments follow from the front's table."""
 
 import re
+import socket
 import struct
 from collections.abc import Iterator
 from functools import partial
@@ -82,14 +83,27 @@ def _read_until(frames: BinaryIO, wanted: tuple[int, int]) -> bytes:
     return b"closed"
 
 
+def _log_in(link: socket.socket, frames: BinaryIO, user: str | None) -> None:
+    link.sendall(b"AMQP\0\0\x09\x01")
+    if user:
+        login = sized(b"") + _short("PLAIN") + sized(f"\0{user}\0{PASSWORD}".encode()) + _short("en_US")
+        link.sendall(_method((10, 11), login) + _method((10, 31), struct.pack(">HIH", 1, FRAME_BYTES_MAX, 0)))
+        link.sendall(_method((10, 40), _short("/") + bytes(2)) + _method((20, 10), b"\0"))
+        _read_until(frames, (20, 11))
+
+
+def add_consumers(link: socket.socket, user: str, count: int) -> None:
+    """Log in on a new connection, and consume from the usual queue so many times."""
+    with link.makefile("rb") as frames:
+        _log_in(link, frames, user)
+        for tag in range(count):
+            link.sendall(_method((60, 20), bytes(2) + _short(QUEUE) + _short(str(tag)) + b"\0" + sized(b"")))
+            _read_until(frames, (60, 21))
+
+
 def _call(scene: Scene, user: str | None, request: bytes) -> bytes:
     with scene.connect("amqp") as link, link.makefile("rb") as frames:
-        link.sendall(b"AMQP\0\0\x09\x01")
-        if user:
-            login = sized(b"") + _short("PLAIN") + sized(f"\0{user}\0{PASSWORD}".encode()) + _short("en_US")
-            link.sendall(_method((10, 11), login) + _method((10, 31), struct.pack(">HIH", 1, FRAME_BYTES_MAX, 0)))
-            link.sendall(_method((10, 40), _short("/") + bytes(2)) + _method((20, 10), b"\0"))
-            _read_until(frames, (20, 11))
+        _log_in(link, frames, user)
         link.sendall(request + _method((60, 10), bytes(7)))
         return _read_until(frames, QOS_OK)
 

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import over_grpc
+from over_amqp import add_consumers
 from over_http import with_body
 from scene import APP, EXCHANGE, authorization
 
@@ -55,3 +56,12 @@ def test_long_lists_that_are_asked_for_together_are_all_complete(scene):
 
     with ThreadPoolExecutor(20) as pool:
         assert scene.withstands("lists", lambda: set(pool.map(count, range(20)))) == {3}
+
+
+def test_lists_of_many_consumers_take_turns(scene):
+    def count(_):
+        return scene.ask("GET", "/api/consumers?page=1")["total_count"]
+
+    with scene.connect("amqp") as link, ThreadPoolExecutor(60) as pool:
+        add_consumers(link, APP, 4_000)
+        assert scene.withstands("consumers", lambda: set(pool.map(count, range(60)))) == {4_000}

@@ -19,15 +19,20 @@ impl Service {
         request: v1::ListConnectionsRequest,
     ) -> Result<v1::ListConnectionsResponse> {
         request.vhost.as_deref().map(|name| self.managed_host(name)).transpose()?;
-        let mut connections: Vec<_> =
-            self.local_connections().into_iter().map(|it| listed(it, request.with_channels)).collect();
+        let local = || self.local_connections().into_iter().map(|it| listed(it, request.with_channels));
+        let is_wanted = |it: &v1::AmqpConnection| {
+            self.sees_connection(it.user.as_deref()) && request.vhost.as_ref().is_none_or(|vhost| *vhost == it.vhost)
+        };
+        // Two nodes that have their turns would wait for each other.
+        let mut connections: Vec<_> = if self.is_of_cluster() {
+            local().filter(is_wanted).collect()
+        } else {
+            self.build_list(&|room| room.collect(local().filter(is_wanted))).await?
+        };
         // Below this level no node takes such connections, and some do not know the call.
         let (answers, silent_nodes) =
             self.ask_other_nodes(FeatureLevel::NINE, methods::LIST_CONNECTIONS, &request, NODE_TIMEOUT).await;
-        connections.extend(answers.into_iter().flat_map(|answer| answer.connections));
-        connections.retain(|it| {
-            self.sees_connection(it.user.as_deref()) && request.vhost.as_ref().is_none_or(|vhost| *vhost == it.vhost)
-        });
+        connections.extend(answers.into_iter().flat_map(|answer| answer.connections).filter(is_wanted));
         connections.sort_by_key(|it| (it.node, it.number));
         Ok(v1::ListConnectionsResponse { connections, silent_nodes })
     }

@@ -11,6 +11,7 @@ use highwater_service::management::unknown;
 use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 
+use super::listing::Listing;
 use super::{Request, done, node_name};
 use crate::problem::Result;
 
@@ -42,34 +43,30 @@ fn shown(it: &v1::AmqpConnection) -> Value {
     })
 }
 
-fn shown_channels(on: &v1::AmqpConnection) -> impl Iterator<Item = Value> {
+fn shown_channel(on: &v1::AmqpConnection, it: &v1::AmqpChannel) -> Value {
     let (host, port) = host_and_port(&on.address);
-    on.open_channels.iter().map(move |it| {
-        json!({
-            "name": channel_name(on, it.number), "number": it.number, "node": node_name(on.node), "vhost": on.vhost,
-            "user": user_of(on), "state": if on.blocked_by.is_some() { "flow" } else { "running" },
-            "connection_details": {"name": name_of(on), "peer_host": host, "peer_port": port},
-            "consumer_count": on.consumers.iter().filter(|consumer| consumer.channel == it.number).count(),
-            "confirm": it.confirms, "transactional": it.transactional, "prefetch_count": it.prefetch,
-            "global_prefetch_count": it.shared_prefetch, "messages_unacknowledged": it.unacked,
-            "messages_unconfirmed": it.unconfirmed,
-        })
+    json!({
+        "name": channel_name(on, it.number), "number": it.number, "node": node_name(on.node), "vhost": on.vhost,
+        "user": user_of(on), "state": if on.blocked_by.is_some() { "flow" } else { "running" },
+        "connection_details": {"name": name_of(on), "peer_host": host, "peer_port": port},
+        "consumer_count": on.consumers.iter().filter(|consumer| consumer.channel == it.number).count(),
+        "confirm": it.confirms, "transactional": it.transactional, "prefetch_count": it.prefetch,
+        "global_prefetch_count": it.shared_prefetch, "messages_unacknowledged": it.unacked,
+        "messages_unconfirmed": it.unconfirmed,
     })
 }
 
-fn shown_consumers(on: &v1::AmqpConnection) -> impl Iterator<Item = Value> {
+fn shown_consumer(on: &v1::AmqpConnection, it: &v1::AmqpConsumer) -> Value {
     let (host, port) = host_and_port(&on.address);
-    on.consumers.iter().map(move |it| {
-        let arguments = parsed(&it.arguments);
-        json!({
-            "consumer_tag": it.tag, "queue": {"name": it.queue, "vhost": on.vhost}, "ack_required": it.needs_ack,
-            "exclusive": it.exclusive, "prefetch_count": it.prefetch, "active": true, "activity_status": "up",
-            "consumer_timeout": arguments.get(CONSUMER_TIMEOUT).unwrap_or(&json!(0)), "arguments": arguments,
-            "channel_details": {
-                "name": channel_name(on, it.channel), "number": it.channel, "connection_name": name_of(on),
-                "node": node_name(on.node), "user": user_of(on), "peer_host": host, "peer_port": port,
-            },
-        })
+    let arguments = parsed(&it.arguments);
+    json!({
+        "consumer_tag": it.tag, "queue": {"name": it.queue, "vhost": on.vhost}, "ack_required": it.needs_ack,
+        "exclusive": it.exclusive, "prefetch_count": it.prefetch, "active": true, "activity_status": "up",
+        "consumer_timeout": arguments.get(CONSUMER_TIMEOUT).unwrap_or(&json!(0)), "arguments": arguments,
+        "channel_details": {
+            "name": channel_name(on, it.channel), "number": it.channel, "connection_name": name_of(on),
+            "node": node_name(on.node), "user": user_of(on), "peer_host": host, "peer_port": port,
+        },
     })
 }
 
@@ -98,7 +95,10 @@ fn check_complete(silent_nodes: &[u64]) -> Result<()> {
 
 pub(super) async fn list(request: &Request, vhost: Option<String>, user: Option<&str>) -> Result<Response> {
     let all = all(request, vhost, false).await?;
-    request.many(all.iter().filter(|it| user.is_none_or(|user| user == user_of(it))).map(shown).collect()).await
+    let wanted = all.iter().filter(|it| user.is_none_or(|user| user == user_of(it)));
+    let mut named: Vec<_> = wanted.map(|it| (name_of(it), it)).collect();
+    let listing = Listing::select(request, &mut named, |(name, _)| name)?;
+    listing.answer(&named, &|(_, it)| shown(it)).await
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
@@ -137,19 +137,34 @@ async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Res
 }
 
 pub(super) async fn channels(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost, true).await?.iter().flat_map(shown_channels).collect()).await
+    list_channels(request, &all(request, vhost, true).await?).await
 }
 
 pub(super) async fn channels_of(request: &Request, connection: &str) -> Result<Response> {
-    request.many(shown_channels(&find(request, connection).await?).collect()).await
+    list_channels(request, &[find(request, connection).await?]).await
+}
+
+async fn list_channels(request: &Request, connections: &[v1::AmqpConnection]) -> Result<Response> {
+    let mut named: Vec<(String, _, _)> = Vec::new();
+    for on in connections {
+        named.extend(on.open_channels.iter().map(|it| (channel_name(on, it.number), on, it)));
+    }
+    let listing = Listing::select(request, &mut named, |(name, ..)| name)?;
+    listing.answer(&named, &|(_, on, it)| shown_channel(on, it)).await
 }
 
 pub(super) async fn channel(request: &Request, name: &str) -> Result<Response> {
     let connection = find(request, name.rsplit_once(" (").map_or(name, |(connection, _)| connection)).await?;
-    let found = shown_channels(&connection).find(|channel| channel.get("name").is_some_and(|its| its == name));
-    request.one(found.ok_or_else(|| unknown(format!("no channel {name:?}")))?)
+    let found = connection.open_channels.iter().find(|it| channel_name(&connection, it.number) == name);
+    request.one(shown_channel(&connection, found.ok_or_else(|| unknown(format!("no channel {name:?}")))?))
 }
 
 pub(super) async fn consumers(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost, false).await?.iter().flat_map(shown_consumers).collect()).await
+    let connections = all(request, vhost, false).await?;
+    let mut consumers = Vec::new();
+    for on in &connections {
+        consumers.extend(on.consumers.iter().map(|it| (on, it)));
+    }
+    let listing = Listing::select(request, &mut consumers, |_| "")?;
+    listing.answer(&consumers, &|(on, it)| shown_consumer(on, it)).await
 }
