@@ -8,7 +8,7 @@
 //! written. Then they are damage, and nothing is dropped.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use highwater_types::batch::BatchHeader;
@@ -22,8 +22,10 @@ use super::segment_header::{FoundHeader, SEGMENT_HEADER_BYTES_MIN, SegmentHeader
 use crate::disk::{DiskFile, ZEROS};
 use crate::entry::{EntryKind, MembershipEntry};
 use crate::error::{FileError, FileStep};
+use crate::files::file_buffer;
 use crate::frame::{self, FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader, NewerFrame};
 use crate::joined::Joined;
+use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
 
 /// Number of bytes per read.
@@ -33,6 +35,8 @@ const WINDOW_BYTES: usize = 1024 * 1024;
 const SMALL_WINDOW_BYTES: usize = 32 * 1024;
 /// Number of bytes per read if only the header of a segment is needed: a log can have thousands of segments.
 const HEADER_WINDOW_BYTES: usize = 4096;
+/// The size beyond which the frames of different scans take turns.
+const LARGE_FRAME_BYTES: usize = 2 * WINDOW_BYTES;
 
 /// Reads a file piece by piece into a buffer of bounded size.
 pub(crate) struct Window {
@@ -104,8 +108,28 @@ impl Window {
     /// Returns the frame at `position` with its padding, unverified. Returns only the length of a frame header if the
     /// position holds no frame.
     pub(crate) fn frame(&mut self, position: u64) -> Result<&[u8], FileError> {
+        let length = self.frame_length(position)?;
+        self.get(position, length)
+    }
+
+    fn frame_length(&mut self, position: u64) -> Result<usize, FileError> {
         let payload_bytes = frame::payload_bytes(self.get(position, FRAME_HEADER_BYTES)?).unwrap_or(0);
-        self.get(position, (FRAME_HEADER_BYTES + payload_bytes as usize).next_multiple_of(FRAME_ALIGN))
+        Ok((FRAME_HEADER_BYTES + payload_bytes as usize).next_multiple_of(FRAME_ALIGN))
+    }
+
+    /// Passes the same bytes to `check`. A start scans dozens of logs at once, so only one large frame is in memory at a
+    /// time.
+    fn check_frame<T>(&mut self, position: u64, check: impl FnOnce(&[u8]) -> T) -> Result<T, FileError> {
+        static TURN: Mutex<()> = Mutex::new(());
+        let length = self.frame_length(position)?;
+        if length <= LARGE_FRAME_BYTES {
+            return self.get(position, length).map(check);
+        }
+        let _turn = lock(&TURN);
+        self.bytes = file_buffer(length);
+        let checked = self.get(position, length).map(check);
+        self.bytes = Vec::new();
+        checked
     }
 }
 
@@ -209,8 +233,7 @@ enum Stop {
 impl Scanner {
     /// Reads one frame.
     fn step(&mut self, window: &mut Window) -> Result<Result<(), Stop>, FileError> {
-        let bytes = window.frame(self.position)?;
-        Ok(match FrameHeader::verify_padded(bytes, self.salt) {
+        window.check_frame(self.position, |bytes| match FrameHeader::verify_padded(bytes, self.salt) {
             Ok(header) => self.take(&header, header.payload(bytes)).map_err(Stop::Damage),
             Err(error) => Err(Stop::Frame(error)),
         })
@@ -355,7 +378,7 @@ fn witness(
     if !is_plausible {
         return Ok(None);
     }
-    let verified = FrameHeader::verify(window.frame(position)?, salt);
+    let verified = window.check_frame(position, |bytes| FrameHeader::verify(bytes, salt))?;
     Ok(matches!(verified, Ok(_) | Err(FrameError::Newer(_))).then_some(said))
 }
 
