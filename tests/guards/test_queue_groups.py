@@ -30,13 +30,12 @@ def check_queue_of_other(scene):
 def test_groups_read_ahead_only_as_far_as_the_memory_allows(scene):
     scene.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 4})
     queues = [f"/v1/queues/app-wide/{group}" for group in GROUPS]
-    produce(scene, "app-wide", 40_000)
     for queue in queues:
         scene.ask("PUT", queue, {})
 
     def receive():
         # New records wake all groups of their partitions at once.
-        produce(scene, "app-wide", 4 * BATCH)
+        produce(scene, "app-wide", 40_000)
         return all(scene.ask("POST", f"{queue}/receive", {"wait": "20s"})["messages"] for queue in queues)
 
     assert scene.withstands("receive", receive) is True

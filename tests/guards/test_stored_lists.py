@@ -30,6 +30,7 @@ def test_a_list_beyond_its_room_is_refused_and_lookups_still_work(scene):
     status, text = get(scene, "/api/exchanges")
     assert status == 400
     assert b"the list takes more than" in text
+    scene.nodes.command(f"acl allow {APP} describe cluster")
     with over_grpc.connect(scene) as channel:
         export = partial(over_grpc.call, channel, "/highwater.v1.RoutingService/ExportDefinitions", APP, b"")
         assert "the list takes more than" in scene.withstands("export", export)[1]

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use highwater_proto::v1;
 use highwater_routing::message::{BODY_BYTES_MAX, Message, Properties};
+use highwater_routing::refusal::Refusal;
 use highwater_routing::table::NAME_BYTES_MAX;
 use highwater_routing::topology::{Binding, DeclareExchange, DeclareQueue, Destination, Request, no_vhost};
 use highwater_types::{ErrorCode, Operation};
@@ -112,8 +113,7 @@ impl Service {
 }
 
 pub(super) async fn change(host: &VirtualHost, request: Request) -> Changed {
-    let changed = !host.service.router.image().topology().decide(&request).is_ok_and(|changes| changes.is_empty());
-    host.change(request).await?;
+    let (_, changed) = Box::pin(host.carry_out::<Refusal>(request)).await?;
     Ok(v1::RoutingChange { changed })
 }
 

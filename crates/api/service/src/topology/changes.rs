@@ -33,6 +33,14 @@ impl VirtualHost {
         &self,
         request: Request,
     ) -> std::result::Result<Reply, E> {
+        self.carry_out(request).await.map(|(reply, _)| reply)
+    }
+
+    /// Does the same, and also returns whether there was something to change.
+    pub(crate) async fn carry_out<E: From<Refusal> + From<ApiError>>(
+        &self,
+        request: Request,
+    ) -> std::result::Result<(Reply, bool), E> {
         // The controller has one queue, in which the changes of other users would wait for all slow ones.
         let holder = self.service.holder().map(|holder| holder.part("policies"));
         let mut turn = Matching::new(&self.service.budgets, holder.as_ref());
@@ -46,9 +54,9 @@ impl VirtualHost {
         if decided.as_ref().is_ok_and(Vec::is_empty) {
             // The client that made the same change may still wait for the other nodes.
             self.service.controller.until_applied_everywhere().await;
-            let Request::DeclareQueue { queue, .. } = &request else { return Ok(Reply::Done) };
+            let Request::DeclareQueue { queue, .. } = &request else { return Ok((Reply::Done, false)) };
             let queue = image.topology().queue(&queue.vhost, &queue.name).cloned();
-            return Ok(queue.map_or(Reply::Done, |queue| Reply::Queue { queue, is_new: false }));
+            return Ok((queue.map_or(Reply::Done, |queue| Reply::Queue { queue, is_new: false }), false));
         }
         let grant = self.service.grant(action_of(&request), &allowed, &|| about(&request));
         let answer = match decided {
@@ -59,7 +67,7 @@ impl VirtualHost {
             let _recorded = grant.end::<()>(Err(ApiError::invalid(&refusal.text)));
             return Err(refusal.into());
         }
-        Ok(grant.end(answer)?)
+        Ok((grant.end(answer)?, true))
     }
 
     /// Checks a request as [`Self::submit`] and the controller would, and carries it out only in a copy of the metadata.
