@@ -2,6 +2,7 @@
 
 use highwater_service::streams::{Condition, Stream, ValueKind};
 use highwater_types::Timestamp;
+use tokio::task::coop::consume_budget;
 
 use super::Call;
 use crate::args::{self, Keyword};
@@ -17,12 +18,16 @@ async fn type_of(stream: &Stream) -> Result<Option<&'static str>> {
 
 pub(super) async fn delete(mut call: Call<'_>) -> Result<()> {
     // A refusal has to come before the first deletion.
-    for key in call.args.clone().filter(|_| call.args.len() > 1) {
-        call.stream(key)?.check_deletable()?;
+    if call.args.len() > 1 {
+        for key in call.args.clone() {
+            call.stream(key)?.check_deletable()?;
+            consume_budget().await;
+        }
     }
     let mut count = 0_u64;
     while let Some(key) = call.args.next() {
         count += u64::from(call.stream(key)?.delete().await?);
+        consume_budget().await;
     }
     call.reply().integer(count);
     Ok(())
@@ -32,6 +37,7 @@ pub(super) async fn exists(mut call: Call<'_>) -> Result<()> {
     let mut count = 0_u64;
     while let Some(key) = call.args.next() {
         count += u64::from(type_of(&call.stream(key)?).await?.is_some());
+        consume_budget().await;
     }
     call.reply().integer(count);
     Ok(())
