@@ -27,3 +27,8 @@ fn no_stored_data_stops_a_node() {
 fn no_queue_groups_stop_a_node() {
     run_pytest("guards", &[WAIT, "test_queue_groups.py"], |_| {});
 }
+
+#[test]
+fn the_budgets_together_stop_no_node() {
+    run_pytest("guards", &[WAIT, "test_together.py"], |_| {});
+}

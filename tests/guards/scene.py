@@ -21,7 +21,7 @@ from nodes import SECONDS_MAX, Nodes, until
 
 ROOT = Path(__file__).parents[2]
 MEMORY_BYTES = 512 << 20
-SETTINGS = {"limits.memory_bytes": "128MiB", "limits.threads": 1, "limits.replicas": 40}
+SETTINGS = {"limits.process_bytes": "512MiB", "limits.threads": 1, "limits.replicas": 40}
 PASSWORD = "only-a-test"
 # The restricted user. It may do everything to what begins with its name.
 APP = "app"

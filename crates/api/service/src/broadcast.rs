@@ -199,7 +199,8 @@ impl Service {
                     if late_at.is_some_and(|late_at| self.clock.instant() >= late_at) {
                         matching.spend(self.subscriptions.shed(publication, SLICE_STEPS)).await;
                     }
-                    receivers.push(self.subscriptions.deliver(publication, memory, &mut matching).await);
+                    let state = self.router.shortage().state();
+                    receivers.push(self.subscriptions.deliver(publication, memory, state, &mut matching).await);
                 }
                 Reply { receivers, ..Reply::default() }
             }

@@ -14,6 +14,8 @@ use crate::metrics::{Family, Labels, Source};
 const MIB: usize = 1 << 20;
 /// The memory of an idle channel or consumer.
 const CHANNEL_BYTES: usize = 4 << 10;
+/// The usual memory of a call that is forwarded to another node.
+const FORWARDED_CALL_BYTES: usize = 80 << 10;
 /// The share of channels and consumers on a node with little memory.
 const CHANNELS_MIN: usize = 50_000;
 /// Twice the largest message of AMQP, so that one of these does not have to wait for all of a user's consumers.
@@ -166,6 +168,36 @@ budgets! {
     AckTransactions "ack_transactions" = |_| a_quarter_beyond(128);
     /// Events that wait for the audit topic.
     AuditEvents "audit_events" = |_| a_quarter_beyond(1_000);
+}
+
+impl Budget {
+    /// Returns the memory for each unit of this budget that is freed when the clients of its holder are disconnected.
+    pub(crate) const fn bytes_of_clients(self) -> usize {
+        match self {
+            Self::ProduceRequests
+            | Self::MessageCopies
+            | Self::Answers
+            | Self::ForwardedAnswers
+            | Self::QueueWindows
+            | Self::UnsentMessages
+            | Self::StreamRecords
+            | Self::StreamBatches
+            | Self::GrpcRequests
+            | Self::HttpRequests
+            | Self::KafkaRequests
+            | Self::DecodedRequests
+            | Self::WaitingRequests
+            | Self::SignedBodies
+            | Self::StrangersBodies
+            | Self::WaitingCommands
+            | Self::PartialMessages
+            | Self::LargeMessages => 1,
+            Self::Overdrafts => BODY_BYTES_MAX,
+            Self::Channels => CHANNEL_BYTES,
+            Self::ForwardedCalls => FORWARDED_CALL_BYTES,
+            _ => 0,
+        }
+    }
 }
 
 fn four_fifths_of(total: usize) -> ByteBudget {

@@ -46,6 +46,8 @@ pub(crate) struct Notes {
     streams: Mutex<Vec<Weak<Work>>>,
     polls: Mutex<VecDeque<(Work, Instant)>>,
     pub(crate) closing: CancellationToken,
+    /// Ends the connection without a word from its front.
+    pub(crate) aborting: CancellationToken,
 }
 
 /// A worker of a queue. That of a stream is listed for as long as this is kept.
@@ -84,14 +86,18 @@ struct Lists {
 pub struct Registration {
     connections: Connections,
     number: u64,
-    closing: CancellationToken,
+    notes: Arc<Notes>,
 }
 
 impl Registration {
-    /// Resolves when an administrator has closed the connection, and its front has had time to say so.
+    /// Resolves when an administrator has closed the connection, and its front has had time to say so, or at once when the
+    /// node needs its memory.
     pub async fn closed(&self) {
-        self.closing.cancelled().await;
-        sleep(CLOSE_DELAY).await;
+        let closed = async {
+            self.notes.closing.cancelled().await;
+            sleep(CLOSE_DELAY).await;
+        };
+        self.notes.aborting.run_until_cancelled(closed).await;
     }
 }
 
@@ -108,7 +114,20 @@ impl Drop for Registration {
     }
 }
 
+impl Connections {
+    /// Returns the open connections, apart from those of other nodes.
+    pub(crate) fn clients(&self) -> Vec<Arc<Notes>> {
+        let lists = locked(&self.0);
+        let all = lists.open.values().map(|open| &open.notes);
+        all.filter(|notes| !notes.is_of_node.load(Ordering::Relaxed)).cloned().collect()
+    }
+}
+
 impl Notes {
+    pub(crate) fn user(&self) -> Option<Arc<str>> {
+        locked(&self.user).clone()
+    }
+
     pub(crate) fn note_login(&self, login: &Login) {
         self.is_of_node.fetch_or(*login == Login::Node, Ordering::Relaxed);
         *locked(&self.user) = if let Login::User { name, .. } = login { Some(Arc::clone(name)) } else { None };
@@ -166,12 +185,12 @@ impl Shared {
         stream: &Stream,
         peer: SocketAddr,
     ) -> Registration {
-        let (number, closing) = (folded(self.clock.unique_id().into_bytes()) & NUMBER_MASK, notes.closing.clone());
+        let number = folded(self.clock.unique_id().into_bytes()) & NUMBER_MASK;
         let (is_encrypted, since, traffic) = (stream.is_encrypted(), self.clock.now(), stream.traffic());
         locked(&self.connections.0)
             .open
-            .insert(number, Arc::new(Open { notes, protocol, peer, is_encrypted, since, traffic }));
-        Registration { connections: self.connections.clone(), number, closing }
+            .insert(number, Arc::new(Open { notes: Arc::clone(&notes), protocol, peer, is_encrypted, since, traffic }));
+        Registration { connections: self.connections.clone(), number, notes }
     }
 }
 

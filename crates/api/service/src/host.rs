@@ -99,6 +99,11 @@ impl Host {
         traces::flush().await;
     }
 
+    /// Disconnects the user whose clients hold the most memory, if that is at least `bytes_min`. Returns whether there is one.
+    pub fn disconnect_largest(&self, bytes_min: usize) -> bool {
+        self.shared().is_some_and(|shared| shared.disconnect_largest(bytes_min))
+    }
+
     /// Adds a source to the metrics page.
     pub fn add_metrics(&self, source: Arc<dyn Source>) {
         self.0.metrics.add(source);

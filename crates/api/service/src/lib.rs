@@ -58,6 +58,7 @@ mod relay;
 mod service;
 mod session;
 mod share;
+mod shortage;
 pub mod sqs;
 pub mod streams;
 pub mod summary;

@@ -20,6 +20,7 @@ mod container;
 mod first_user;
 pub mod fronts;
 mod listener;
+mod memory_watch;
 mod metrics;
 mod node_options;
 mod ports;
@@ -42,6 +43,7 @@ use crate::config::{AuthConfig, Config};
 use crate::connections::Connections;
 pub use crate::container::Container;
 pub use crate::listener::{BindError, BoundAddresses};
+use crate::memory_watch::MemoryWatch;
 use crate::metrics::{BucketSource, CertificateSource, ConnectionSource, ProcessSource};
 use crate::node_options::node_options;
 use crate::ports::Ports;
@@ -62,6 +64,7 @@ pub struct Server {
     address: SocketAddr,
     resources: Resources,
     grace: Duration,
+    _memory_watch: MemoryWatch,
 }
 
 /// An error that keeps a server from starting.
@@ -147,6 +150,7 @@ impl Server {
         let options =
             ServiceOptions { clock, resources: resources.clone(), login, audit_topic, transaction_timeout_max };
         let service = host.open(&node, options);
+        let watch = MemoryWatch::start(config.limits.process_bytes, node.router().shortage().clone(), host.clone());
         ports.start(&service);
         first_user::begin(&config, &service, &resources.shutdown).await;
         ports.serve(&config.data.dir, node.peers()).await;
@@ -155,7 +159,7 @@ impl Server {
         let [http, kafka, amqp, redis] =
             ["http", "kafka", "amqp", "redis"].map(|protocol| main(protocol).map(tracing::field::display));
         tracing::info!(grpc = %address, http, kafka, amqp, redis, "ready");
-        Ok(Self { node, host, ports, address, resources, grace: config.node.shutdown_grace })
+        Ok(Self { node, host, ports, address, resources, grace: config.node.shutdown_grace, _memory_watch: watch })
     }
 
     /// Returns the address of the gRPC API, with the actual port.

@@ -224,8 +224,9 @@ impl Entrance {
             };
             tokio::select! {
                 biased;
-                () = unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)) => {}
+                // First, so that a connection that is closed for its memory reads nothing more.
                 Some(()) = OptionFuture::from(registration.as_ref().map(Registration::closed)) => {}
+                () = unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)) => {}
             }
         };
         // Passed by value, the future would take its memory twice.

@@ -828,6 +828,9 @@ pub struct DiskReport {
     /// The space that is left for messages that move from one queue to another.
     #[prost(uint64, tag = "3")]
     pub move_bytes: u64,
+    /// The node is close to the limit of its memory, which it reports in the same way. Earlier releases ignore this.
+    #[prost(bool, tag = "4")]
+    pub is_short_of_memory: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskReportTaken {}

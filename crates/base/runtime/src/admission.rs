@@ -68,6 +68,15 @@ impl Holder {
         })
     }
 
+    /// Returns the user that this holder is, or is a part of.
+    pub fn user(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::User(name) => Some(name),
+            Self::Address(_) => None,
+            Self::Part(whole, _) => whole.user(),
+        }
+    }
+
     /// Returns the part of this holder with a name.
     #[must_use]
     pub fn part(&self, name: &str) -> Self {
@@ -166,6 +175,17 @@ impl ByteBudget {
     /// Returns the number of bytes that are taken from the budget, or from the share.
     pub fn held(&self) -> usize {
         self.total() - self.own.as_ref().unwrap_or(&self.whole.free).available_permits()
+    }
+
+    /// Returns the number of bytes that each holder has taken.
+    pub fn holdings(&self) -> Vec<(Holder, usize)> {
+        let mut holdings = Vec::new();
+        for (holder, account) in &self.whole.accounts().by_holder {
+            if let Some(account) = account.upgrade() {
+                holdings.push((holder.clone(), self.whole.share - account.available_permits()));
+            }
+        }
+        holdings
     }
 
     /// Returns the size of the budget, or of the share.

@@ -23,6 +23,40 @@ pub const fn may_hold(held: usize, used: usize, total: usize) -> bool {
     is_within_share(held as u64, total.saturating_sub(used) as u64)
 }
 
+/// Whether the nodes of a cluster have memory to spare. The reasons are in `docs/adr/178`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum MemoryState {
+    /// Only the shares limit what users store.
+    #[default]
+    Enough,
+    /// A node is close to its limit, so only users that store little may add to it.
+    Short,
+}
+
+impl MemoryState {
+    /// The divisor by which shares shrink while memory is short.
+    const SHRINKAGE: usize = 32;
+
+    /// Returns whether a user may have `held` of something of which it can otherwise get `share`.
+    #[must_use]
+    pub const fn allows(self, held: usize, share: usize) -> bool {
+        held <= self.limit(share)
+    }
+
+    /// Returns the most that [`Self::allows`].
+    #[must_use]
+    pub const fn limit(self, share: usize) -> usize {
+        match self {
+            Self::Enough => usize::MAX,
+            Self::Short => share / Self::SHRINKAGE,
+        }
+    }
+}
+
+/// The reason for a refusal by [`MemoryState::allows`].
+pub const MEMORY_IS_SHORT: &str =
+    "a node is short of memory; remove what is unused, or have an administrator run 'highwater cluster health'";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -42,6 +42,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::clock::Clock;
 use crate::peer::Peers;
 use crate::raft::Replica;
+use crate::shortage::Shortage;
 use crate::shutdown::Shutdown;
 
 pub use error::ControllerError;
@@ -68,6 +69,7 @@ pub struct ControllerHandle {
     producer_ids: Arc<ProducerIds>,
     replica: Replica,
     policy: Policy,
+    shortage: Shortage,
     heartbeats: Heartbeats,
     clock: Clock,
     /// The connections to other nodes, once there are any.
@@ -88,11 +90,13 @@ impl ControllerHandle {
     ) -> Self {
         let (commands, requests) = mpsc::channel(COMMANDS_WAITING_MAX);
         let heartbeats = Heartbeats::default();
+        let shortage = Shortage::default();
         let task = Task {
             replica: replica.clone(),
             log,
             image: image.clone(),
             policy,
+            shortage: shortage.clone(),
             clock: clock.clone(),
             heartbeats: heartbeats.clone(),
             undecided: None,
@@ -107,6 +111,7 @@ impl ControllerHandle {
             producer_ids,
             replica,
             policy,
+            shortage,
             heartbeats,
             clock,
             peers,
@@ -149,8 +154,12 @@ impl ControllerHandle {
     }
 
     /// Returns the defaults and limits by which this node decides and plans.
-    pub const fn policy(&self) -> Policy {
-        self.policy
+    pub fn policy(&self) -> Policy {
+        Policy { memory: self.shortage.state(), ..self.policy }
+    }
+
+    pub(crate) const fn shortage(&self) -> &Shortage {
+        &self.shortage
     }
 
     /// Creates a topic, or with `is_validate_only` only returns the topic that would be created.

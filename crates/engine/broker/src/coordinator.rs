@@ -46,6 +46,7 @@ use crate::clock::Clock;
 use crate::decisions::{DecisionTask, SharedImage};
 use crate::partition::Space;
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
+use crate::shortage::Shortage;
 use crate::transactions::Transactions;
 use decider::ConsumerGroups;
 use notifier::RebalanceNotifier;
@@ -87,6 +88,7 @@ pub struct CoordinatorSpec {
     pub config: Config,
     /// The connection to the participants of transactions.
     pub calls: Transactions,
+    pub shortage: Shortage,
 }
 
 /// A running coordinator. Its owner stops it; everything else uses a [`Coordinator::handle`].
@@ -108,7 +110,20 @@ impl Coordinator {
     /// # Errors
     /// When the replica cannot start from the data on disk.
     pub async fn open(spec: CoordinatorSpec) -> Result<Self, ReplicaError> {
-        let CoordinatorSpec { name, key, log, votes, node, first_voters, network, clock, images, config, calls } = spec;
+        let CoordinatorSpec {
+            name,
+            key,
+            log,
+            votes,
+            node,
+            first_voters,
+            network,
+            clock,
+            images,
+            config,
+            calls,
+            shortage,
+        } = spec;
         let image = SharedImage::default();
         let state = Box::new(CoordinatorState::new(image.clone()));
         let spec =
@@ -118,9 +133,16 @@ impl Coordinator {
         let (requests, queue) = mpsc::channel(REQUESTS_WAITING_MAX);
         let notifier = RebalanceNotifier::default();
         let ((transactions, commands), space) = (mpsc::channel(REQUESTS_WAITING_MAX), Space::default());
-        let ids = TransactionalIds { image: image.clone(), calls, clock: clock.clone(), space: space.clone() };
+        let ids = TransactionalIds {
+            image: image.clone(),
+            calls,
+            clock: clock.clone(),
+            space: space.clone(),
+            shortage: shortage.clone(),
+        };
         let ids = DecisionTask::new(ids, replica.clone(), log.clone(), clock.clone(), commands);
-        let decider = ConsumerGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space);
+        let decider =
+            ConsumerGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space, shortage);
         let handle = CoordinatorHandle {
             requests,
             transactions,

@@ -19,6 +19,7 @@ pub mod recover;
 pub mod restore;
 pub mod router;
 pub mod scrub;
+pub mod shortage;
 pub mod state_memory;
 #[cfg(test)]
 #[path = "../../replication/src/raft/tests/rig.rs"]

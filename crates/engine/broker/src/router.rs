@@ -21,6 +21,7 @@ use crate::coordinator::CoordinatorHandle;
 use crate::disk_gate::DiskGate;
 use crate::partition::PartitionHandle;
 use crate::raft::Replica;
+use crate::shortage::Shortage;
 
 /// The Raft groups that run on this node, by topic id, because a topic that is created again under the same name is a
 /// different one.
@@ -83,6 +84,7 @@ pub struct Router {
     partitions: watch::Receiver<OpenPartitions>,
     pub(crate) stopped: StoppedReplicas,
     disk_gate: DiskGate,
+    shortage: Shortage,
 }
 
 /// The reason why a partition was not found on this node. The request was not carried out.
@@ -152,8 +154,9 @@ impl Router {
         image: watch::Receiver<Arc<MetadataImage>>,
         partitions: watch::Receiver<OpenPartitions>,
         disk_gate: DiskGate,
+        shortage: Shortage,
     ) -> Self {
-        Self { node, image, partitions, stopped: StoppedReplicas::default(), disk_gate }
+        Self { node, image, partitions, stopped: StoppedReplicas::default(), disk_gate, shortage }
     }
 
     /// Returns this node's current view of the cluster's metadata.
@@ -305,6 +308,11 @@ impl Router {
     /// Returns the gate that checks whether the disk has room for more records, before a batch is accepted.
     pub fn disk_gate(&self) -> &DiskGate {
         &self.disk_gate
+    }
+
+    /// Returns what this node knows about the memory of all nodes.
+    pub const fn shortage(&self) -> &Shortage {
+        &self.shortage
     }
 
     pub fn node(&self) -> NodeId {

@@ -12,21 +12,26 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use highwater_metadata::TopicHolder;
-use highwater_types::shares::may_hold;
+use highwater_types::shares::{MEMORY_IS_SHORT, may_hold};
 use tokio::sync::Notify;
 
 use self::eviction::Evictable;
 use self::queues::QueueBudget;
 pub use self::queues::creator_hash;
 pub(crate) use self::queues::{ImageCharges, QueueCharge};
+use crate::shortage::Shortage;
 
 /// A topic's holder has used up its share. Nothing was stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{0} has used up its share of the memory for sorted sets, locks, idempotency keys and saved messages; remove some of \
-     them, or raise limits.memory_bytes"
-)]
-pub struct NoMemory(TopicHolder);
+pub enum NoMemory {
+    #[error(
+        "{0} has used up its share of the memory for sorted sets, locks, idempotency keys and saved messages; remove some \
+         of them, or raise limits.memory_bytes"
+    )]
+    Share(TopicHolder),
+    #[error("{0} cannot add to its sorted sets, locks, idempotency keys and saved messages, because {MEMORY_IS_SHORT}")]
+    Short(TopicHolder),
+}
 
 /// The budgets of one node. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -41,6 +46,7 @@ struct Shared {
     results: Evictable,
     producers: Evictable,
     has_surplus: Notify,
+    shortage: Shortage,
 }
 
 #[derive(Debug)]
@@ -74,15 +80,20 @@ impl<H: Clone + Ord> Held<H> {
 }
 
 impl StateMemory {
-    pub(crate) fn new(total: usize) -> Self {
+    pub(crate) fn new(total: usize, shortage: Shortage) -> Self {
         Self(Arc::new(Shared {
             total,
             held: Mutex::new(Held::new()),
             queues: QueueBudget::new(total / 2),
-            results: Evictable::new(Part::Results, total / 2),
-            producers: Evictable::new(Part::Producers, total / 4),
+            results: Evictable::new(Part::Results, total / 2, shortage.clone()),
+            producers: Evictable::new(Part::Producers, total / 4, shortage.clone()),
             has_surplus: Notify::new(),
+            shortage,
         }))
+    }
+
+    pub(crate) fn shortage(&self) -> &Shortage {
+        &self.0.shortage
     }
 
     /// Returns the account for one replica of a topic of this holder.
@@ -147,8 +158,12 @@ impl Charge {
     /// Returns the locked accounts if the holder may have so many more bytes.
     fn admit(&self, bytes: usize) -> Result<MutexGuard<'_, Held<TopicHolder>>, NoMemory> {
         let held = self.memory.held();
-        if bytes > 0 && !may_hold(held.of(&self.holder) + bytes, held.counted + bytes, self.memory.0.total) {
-            return Err(NoMemory(self.holder.clone()));
+        let own = held.of(&self.holder) + bytes;
+        if bytes > 0 && !may_hold(own, held.counted + bytes, self.memory.0.total) {
+            return Err(NoMemory::Share(self.holder.clone()));
+        }
+        if bytes > 0 && !self.memory.shortage().state().allows(own, self.memory.0.total) {
+            return Err(NoMemory::Short(self.holder.clone()));
         }
         Ok(held)
     }

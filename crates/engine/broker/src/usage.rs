@@ -67,6 +67,16 @@ impl Usage {
     }
 }
 
+/// Returns the resident memory of this process that the kernel cannot take back, so without mapped files.
+///
+/// # Errors
+/// As [`Usage::read`].
+pub fn anonymous_bytes() -> Result<u64, UsageError> {
+    let field = "RssAnon";
+    let kib = kib_of(&read(STATUS)?, field).ok_or(UsageError::Unexpected { path: STATUS, field })?;
+    Ok(kib * 1024)
+}
+
 /// Returns a name of this process that is unique across machines. Nodes that report the same name run in one process
 /// and share its resource figures.
 pub fn process_name(clock: &Clock) -> &'static str {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Queue, Request};
+use highwater_types::shares::MemoryState;
 use highwater_types::wire::{self, Field, Fields, Raw, Value, put};
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, NodeId, NodeUuid, ProducerId, QuotaEntity, Timestamp, TopicId, TopicName,
@@ -356,6 +357,8 @@ pub struct Policy {
     pub has_bucket: bool,
     /// Whether a new topic uses tiered storage unless it says otherwise.
     pub tiers_new_topics: bool,
+    /// Whether the nodes have memory for more replicas and definitions.
+    pub memory: MemoryState,
 }
 
 impl Default for Policy {
@@ -366,6 +369,7 @@ impl Default for Policy {
             replicas_per_node_max: 2_000,
             has_bucket: false,
             tiers_new_topics: false,
+            memory: MemoryState::Enough,
         }
     }
 }

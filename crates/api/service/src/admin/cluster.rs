@@ -93,8 +93,16 @@ impl Service {
             let advice = problem.advice.to_owned();
             Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
         });
+        // A shortage must not keep an operator from restarting a node with more memory.
+        let memory = if without.is_none() { self.memory_problems() } else { Vec::new() };
         Ok(v1::ClusterHealthResponse {
-            problems: found.chain(audit).chain(transactions).chain(queues.problems).chain(mirrors.problems).collect(),
+            problems: found
+                .chain(memory)
+                .chain(audit)
+                .chain(transactions)
+                .chain(queues.problems)
+                .chain(mirrors.problems)
+                .collect(),
             notices: [queues.notices, mirrors.notices].concat(),
         })
     }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use highwater_metadata::Access;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_types::shares::MemoryState;
 use highwater_types::{ErrorCode, Operation, QuotaKind};
 use tokio::sync::Notify;
 
@@ -124,14 +125,18 @@ impl Tables {
     }
 
     /// Takes memory, for which the slowest subscribers give way.
-    fn take(&self, memory: &ByteBudget, bytes: usize) -> Option<BytePermit> {
+    fn take(&self, memory: &ByteBudget, state: MemoryState, bytes: usize) -> Option<BytePermit> {
         loop {
-            if let Some(permit) = memory.try_acquire(bytes) {
+            if state.allows(memory.held(), memory.total())
+                && let Some(permit) = memory.try_acquire(bytes)
+            {
                 return Some(permit);
             }
             let all =
                 self.by_subject.values().flat_map(BTreeMap::values).map(|inbox| (locked(&inbox.backlog).bytes, inbox));
-            let (_, slowest) = all.filter(|(bytes, _)| *bytes > 0).max_by_key(|(bytes, _)| *bytes)?;
+            let Some((_, slowest)) = all.filter(|(bytes, _)| *bytes > 0).max_by_key(|(bytes, _)| *bytes) else {
+                return memory.try_acquire(bytes);
+            };
             slowest.abandon();
         }
     }
@@ -141,6 +146,7 @@ impl Tables {
 struct Delivery<'a> {
     publication: &'a Publication,
     memory: &'a ByteBudget,
+    state: MemoryState,
     /// Made for the first receiver.
     message: Option<Arc<(Publication, BytePermit)>>,
     receivers: u64,
@@ -150,7 +156,7 @@ impl Delivery<'_> {
     /// Gives the message to the subscribers of a subject, and returns the steps that this has taken.
     fn reach(&mut self, tables: &Tables, subject: &Subject) -> usize {
         let Some(inboxes) = tables.by_subject.get(subject) else { return 0 };
-        let take = |bytes| tables.take(self.memory, bytes);
+        let take = |bytes| tables.take(self.memory, self.state, bytes);
         if self.message.is_none() {
             let Publication { kind, channel, body } = self.publication;
             // Copies, because slices would keep the whole buffers that they were read into.
@@ -179,10 +185,11 @@ impl Subscriptions {
         &self,
         publication: &Publication,
         memory: &ByteBudget,
+        state: MemoryState,
         matching: &mut Matching<'_>,
     ) -> u64 {
         let Publication { kind, channel, .. } = publication;
-        let mut delivery = Delivery { publication, memory, message: None, receivers: 0 };
+        let mut delivery = Delivery { publication, memory, state, message: None, receivers: 0 };
         let steps = delivery.reach(&locked(&self.tables), &(*kind, channel.clone()));
         matching.spend(steps).await;
         let mut next = (*kind == Kind::Channel).then_some(Bound::Unbounded);

@@ -29,6 +29,7 @@ mod panics;
 mod peers;
 mod power_loss;
 mod restore;
+mod shortage;
 mod tiered;
 mod trace;
 mod transactions;
@@ -246,6 +247,11 @@ fn a_disk_that_fills_again_and_again_ends_no_node() {
 #[test]
 fn a_node_starts_on_a_full_disk_with_a_topic_that_is_half_created() {
     run_seeds(ONE, half_created::on_a_full_disk, 10);
+}
+
+#[test]
+fn all_nodes_know_while_one_is_short_of_memory() {
+    run_seeds(THREE, shortage::comes_and_goes, 2);
 }
 
 /// A node that shuts down in order must not report commits in progress as having had no effect.

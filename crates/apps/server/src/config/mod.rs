@@ -240,6 +240,8 @@ impl AuthConfig {
 pub struct LimitsConfig {
     /// The threads that serve requests; the node's runtime has to be built with this number.
     pub threads: usize,
+    /// The memory of the whole process, without the page cache.
+    pub process_bytes: u64,
     /// The memory for requests in flight, in bytes. The next three fields are shares of it.
     pub memory_bytes: usize,
     /// For produce requests, from their first byte to their answer.

@@ -356,8 +356,12 @@ options! {
         /// The number of threads that serve requests, from 1 to 1024. "auto": one fewer than the number of CPU cores,
         /// but at least one; disk syncs have a thread of their own.
         threads: Auto<u32> = "\"auto\"";
+        /// The memory that the node may use in all, without the page cache. Close to it, stored state stops growing, and
+        /// then the user whose clients hold the most is disconnected. "auto": the memory of the machine or its cgroup. The
+        /// minimum is 128MiB.
+        process_bytes: Auto<ByteSize> = "\"auto\"";
         /// The memory for requests in flight and for responses that clients have not read yet, including
-        /// `limits.produce_in_flight_bytes`. "auto": a quarter of the memory of the machine or its cgroup, at most
+        /// `limits.produce_in_flight_bytes`. "auto": a quarter of `limits.process_bytes`, at most
         /// 4GiB. The minimum is 64MiB.
         memory_bytes: Auto<ByteSize> = "\"auto\"";
         /// The maximum bytes of produce requests in flight, counted from their first byte to their response. At this

@@ -140,3 +140,33 @@ async fn the_oldest_results_of_the_user_with_the_most_give_way() {
         assert!(has_result(job).await, "{job}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_nodes_grant_small_shares_while_one_is_short_of_memory() {
+    let settings = [("limits.memory_bytes", "64MiB"), ("limits.replicas", "3200")];
+    let node = Node::among(Fixture::three_with(&settings).await.into()).await;
+    let greedy = node.grpc(GREEDY).await.admin();
+    greedy.create_topic(NewTopic::new("team.wide").partitions(80).replicas(1)).await.unwrap();
+    let shortage = node.fixture.server.node().router().shortage();
+    shortage.set_here(true);
+    let is_short = |refusal: &highwater_client::Error| refusal.to_string().contains("a node is short of memory");
+
+    let offset = |number| CommitOffset::new("team.wide".parse().unwrap(), PartitionId::new(number), Offset::ZERO);
+    let offsets: Vec<_> = (0..80).map(|number| offset(number).metadata("x".repeat(4_000))).collect();
+    let mut groups = 0;
+    let mut refused_in_a_row = 0;
+    until("the coordinators of all nodes refuse", async || {
+        groups += 1;
+        let committed = greedy.commit_group_offsets(&format!("g{groups}"), offsets.clone()).await;
+        refused_in_a_row = if committed.as_ref().is_err_and(is_short) { refused_in_a_row + 1 } else { 0 };
+        refused_in_a_row == 20
+    })
+    .await;
+    assert!(is_short(&greedy.create_topic(NewTopic::new("team.more").partitions(80)).await.unwrap_err()));
+    let other = node.grpc(OTHER).await.admin();
+    other.create_topic(NewTopic::new("team.other")).await.unwrap();
+    other.commit_group_offsets("small", vec![offset(0)]).await.unwrap();
+
+    shortage.set_here(false);
+    until("there is room again", async || greedy.commit_group_offsets("later", offsets.clone()).await.is_ok()).await;
+}

@@ -19,6 +19,7 @@ use crate::clock::Clock;
 use crate::decisions::{GatedRequests, Refusable, Refusal};
 use crate::raft::{OWN_BYTES_MAX, Proposal, ProposeError, ProposeTicket, Replica};
 use crate::runtime::step_aside;
+use crate::shortage::Shortage;
 
 /// The time in which the entry of a command has to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,6 +67,7 @@ pub(super) struct Task {
     pub(super) log: Log,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     pub(super) policy: Policy,
+    pub(super) shortage: Shortage,
     pub(super) clock: Clock,
     pub(super) heartbeats: Heartbeats,
     /// An entry that timed out, so its command was answered with an unknown outcome. The next decision depends on its
@@ -166,7 +168,7 @@ impl Task {
             now: self.clock.now(),
             topic_id: TopicId::new(self.clock.unique_id()),
             seed: self.clock.unique_id().as_u64_pair().1,
-            policy: self.policy,
+            policy: Policy { memory: self.shortage.state(), ..self.policy },
             levels: self.heartbeats.levels(self.clock.instant()),
             user,
         }

@@ -24,6 +24,7 @@ use crate::decisions::{
 };
 use crate::partition::{Space, Writes};
 use crate::planted::{Bug, is_planted};
+use crate::shortage::Shortage;
 
 /// The longest wait for a deadline, which is checked again after it.
 const TICK_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
@@ -71,6 +72,7 @@ pub(super) struct ConsumerGroups {
     config: Config,
     notifier: RebalanceNotifier,
     space: Space,
+    shortage: Shortage,
 }
 
 /// The state of a term: the sessions of members, and the answers that wait for a commit.
@@ -111,6 +113,7 @@ impl Decider for ConsumerGroups {
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
+        state.sessions.set_memory(self.shortage.state());
         // The engine has to know changed topics before it decides on commands about them.
         let changes = if self.images.has_changed().unwrap_or(false) { self.topic_changes() } else { Vec::new() };
         for Request { command, user, reply } in changes.into_iter().chain([request]) {
@@ -157,9 +160,10 @@ impl ConsumerGroups {
         config: Config,
         notifier: RebalanceNotifier,
         space: Space,
+        shortage: Shortage,
     ) -> Self {
         let topics = Topics::of(&images.borrow());
-        Self { image, images, topics, time: TaskClock::new(clock), config, notifier, space }
+        Self { image, images, topics, time: TaskClock::new(clock), config, notifier, space, shortage }
     }
 
     /// Returns commands that report the latest changes of topics to the engine.

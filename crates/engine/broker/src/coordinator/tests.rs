@@ -30,8 +30,13 @@ impl Running {
     async fn on(rig: Rig) -> Self {
         let images = watch::Sender::new(Arc::default());
         let config = Config { initial_rebalance_delay_ms: 0, ..Config::default() };
-        let router =
-            Router::new(NODE, images.subscribe(), watch::channel(OpenPartitions::new()).1, DiskGate::without_floor());
+        let router = Router::new(
+            NODE,
+            images.subscribe(),
+            watch::channel(OpenPartitions::new()).1,
+            DiskGate::without_floor(),
+            Default::default(),
+        );
         let spec = CoordinatorSpec {
             name: "groups-0".to_owned(),
             key: KEY,
@@ -44,6 +49,7 @@ impl Running {
             images: images.subscribe(),
             config,
             calls: Transactions::new(router, None),
+            shortage: Default::default(),
         };
         let coordinator = Coordinator::open(spec).await.unwrap();
         coordinator.replica().wait_until_serving().await.unwrap();

@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::decisions::{Batch, Decider, Limits, Refusable, Refusal, ReplySender, SharedImage};
 use crate::partition::{Space, Writes};
 use crate::planted::{Bug, is_planted};
+use crate::shortage::Shortage;
 use crate::transactions::Transactions;
 
 /// The interval at which timeouts are checked. A request waits for the end of a transaction for one or two of them.
@@ -55,6 +56,7 @@ pub(super) struct TransactionalIds {
     pub(super) calls: Transactions,
     pub(super) clock: Clock,
     pub(super) space: Space,
+    pub(super) shortage: Shortage,
 }
 
 pub(super) struct State {
@@ -83,7 +85,8 @@ impl Decider for TransactionalIds {
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         let id = request.id.clone();
         let known = state.statuses.all().get(&id).map(Arc::as_ref);
-        let Decision { status, answer } = state.statuses.decide(&id, &request.command, self.clock.trusted());
+        let Decision { status, answer } =
+            state.statuses.decide(&id, &request.command, self.clock.trusted(), self.shortage.state());
         let waits = answer == Err(TransactionError::Concurrent);
         // An answer that depends on a record in flight follows a copy of that record.
         let is_in_flight = || self.image.lock().transactional_ids().get(&id).map(Arc::as_ref) != known;

@@ -1,4 +1,4 @@
-//! Tells the other nodes while this one refuses records, and passes their reports to the disk gate.
+//! Tells the other nodes while this one refuses records or is short of memory, and takes their reports.
 
 use std::time::Duration;
 
@@ -28,7 +28,9 @@ pub(super) async fn run(router: Router, peers: Peers) {
     for round in (0..REPEAT_ROUNDS).cycle() {
         let others: Vec<NodeId> = router.image().nodes().map(|it| it.node).filter(|it| *it != router.node()).collect();
         gate.review_others(others.iter().copied().filter(|node| !peers.is_connected(*node)).collect());
-        let report = gate.refuses_some().then(|| report_of(gate));
+        router.shortage().review_others();
+        let is_short = router.shortage().is_here();
+        let report = (is_short || gate.refuses_some()).then(|| report_of(gate, is_short));
         if report != sent || (report.is_some() && round == 0) {
             let request = ControlRequest { kind: Some(Ask::DiskReport(report.clone().unwrap_or_default())) };
             let asked: Vec<_> = others.into_iter().map(|node| peers.ask(node, request.clone())).collect();
@@ -39,18 +41,20 @@ pub(super) async fn run(router: Router, peers: Peers) {
     }
 }
 
-fn report_of(gate: &DiskGate) -> DiskReport {
+fn report_of(gate: &DiskGate, is_short_of_memory: bool) -> DiskReport {
     DiskReport {
         is_disk_full: gate.check().is_err(),
         full_topics: gate.full_topics().iter().map(|topic| Bytes::copy_from_slice(&topic.to_bytes())).collect(),
         move_bytes: gate.move_bytes(),
+        is_short_of_memory,
     }
 }
 
-pub(super) fn take(gate: &DiskGate, from: NodeId, report: &DiskReport) -> DiskReportTaken {
+pub(super) fn take(router: &Router, from: NodeId, report: &DiskReport) -> DiskReportTaken {
+    router.shortage().note_other(from, if report.is_short_of_memory { VALID_ROUNDS } else { 0 });
     let topics = report.full_topics.iter().filter_map(|id| id.first_chunk().copied().map(TopicId::from_bytes));
     let topics = (!report.is_disk_full).then(|| topics.collect());
     let disk = FullDisk { topics, move_bytes: report.move_bytes, reviews: VALID_ROUNDS };
-    gate.note_other(from, (report.is_disk_full || !report.full_topics.is_empty()).then_some(disk));
+    router.disk_gate().note_other(from, (report.is_disk_full || !report.full_topics.is_empty()).then_some(disk));
     DiskReportTaken {}
 }

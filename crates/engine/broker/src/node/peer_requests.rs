@@ -138,8 +138,8 @@ impl PeerRequestHandler {
             }
             Some(Ask::DiskReport(report)) => {
                 let from = from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster report disks"))?;
-                let gate = self.running(STARTING)?.router.disk_gate();
-                Ok(Answer::DiskReportTaken(super::disk_reports::take(gate, from, &report)))
+                let router = &self.running(STARTING)?.router;
+                Ok(Answer::DiskReportTaken(super::disk_reports::take(router, from, &report)))
             }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {

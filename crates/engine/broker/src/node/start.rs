@@ -144,7 +144,8 @@ impl Node {
             gate.clone(),
             peers.clone(),
         );
-        let router = Router::new(identity.node, metadata.image.clone(), open, gate);
+        let shortage = metadata.controller.shortage();
+        let router = Router::new(identity.node, metadata.image.clone(), open, gate, shortage.clone());
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
@@ -170,7 +171,7 @@ impl Node {
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),
             groups: options.groups,
-            memory: StateMemory::new(options.state_memory_bytes),
+            memory: StateMemory::new(options.state_memory_bytes, shortage.clone()),
             floor_bytes: router.disk_gate().floor_bytes(),
             tier: options.tier.clone(),
             transactions: transactions.clone(),

@@ -29,7 +29,7 @@ pub enum QueueError {
     /// The request was not carried out.
     #[error(
         "the queue groups of this user or topic have used up their share of memory; ack messages, drop dead letters or \
-         delete groups, or raise limits.memory_bytes"
+         delete groups, or raise limits.memory_bytes unless 'highwater cluster health' says that a node is short of memory"
     )]
     NoQueueMemory,
     /// The file of an idle log cannot be opened again. The request was not carried out.

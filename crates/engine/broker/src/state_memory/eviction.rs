@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_types::shares::MemoryState;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::{Part, StateMemory};
 use crate::partition::PartitionHandle;
 use crate::router::Router;
+use crate::shortage::Shortage;
 
 /// The least time between two rounds, each of which visits all partitions.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -25,20 +27,39 @@ pub(super) struct Evictable {
     part: Part,
     total: usize,
     bytes: AtomicUsize,
+    /// The size when the memory became short, to which it is held until that ends.
+    bytes_before_shortage: AtomicUsize,
+    shortage: Shortage,
     has_warned: AtomicBool,
 }
 
 impl Evictable {
-    pub(super) const fn new(part: Part, total: usize) -> Self {
-        Self { part, total, bytes: AtomicUsize::new(0), has_warned: AtomicBool::new(false) }
+    pub(super) const fn new(part: Part, total: usize, shortage: Shortage) -> Self {
+        Self {
+            part,
+            total,
+            bytes: AtomicUsize::new(0),
+            bytes_before_shortage: AtomicUsize::new(0),
+            shortage,
+            has_warned: AtomicBool::new(false),
+        }
+    }
+
+    /// A shortage ends the growth, but does not cost users what they have stored before it.
+    fn limit(&self) -> usize {
+        let before = self.bytes_before_shortage.load(Ordering::Relaxed);
+        self.total.min(before.saturating_add(self.shortage.state().limit(self.total)))
     }
 
     fn has_surplus(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > self.total
+        self.bytes.load(Ordering::Relaxed) > self.limit()
     }
 
     pub(super) fn replace(&self, old: usize, new: usize, has_surplus: &Notify) {
         self.bytes.fetch_add(new.wrapping_sub(old), Ordering::Relaxed);
+        if self.shortage.state() == MemoryState::Enough {
+            self.bytes_before_shortage.store(self.bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
         if new > old && self.has_surplus() {
             has_surplus.notify_one();
         }
@@ -51,7 +72,7 @@ impl Evictable {
         }
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                bytes = self.total,
+                bytes = self.limit(),
                 "{what} have filled their memory, so some are evicted early; raise limits.memory_bytes"
             );
         }
@@ -62,7 +83,7 @@ impl Evictable {
             by_holder.entry(charge.holder.clone()).or_default().push((partition, size));
         }
         // With some room, so that the next one does not need the next round.
-        let room = self.total / 8 * 7;
+        let room = self.limit() / 8 * 7;
         let sums = by_holder.values().map(|partitions| partitions.iter().map(|(_, size)| size).sum());
         let share = level(sums.collect(), room);
         let mut cuts = Vec::new();

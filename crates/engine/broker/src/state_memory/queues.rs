@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use highwater_groups::queue::{GroupId, QueuesImage, Supply};
 use highwater_metadata::TopicHolder;
 use highwater_types::TopicName;
-use highwater_types::shares::may_hold;
+use highwater_types::shares::{MemoryState, may_hold};
 use ring::digest::{SHA256, digest};
 
 use super::{Account, Charge, Held};
@@ -57,14 +57,18 @@ impl QueueBudget {
         }
     }
 
-    fn supply(&self, holder: impl FnOnce() -> Holder) -> Supply {
-        if !self.is_short.load(Ordering::Relaxed) {
+    fn supply(&self, holder: impl FnOnce() -> Holder, memory: MemoryState) -> Supply {
+        let is_short = self.is_short.load(Ordering::Relaxed);
+        if !is_short && memory == MemoryState::Enough {
             return Supply::Enough;
         }
         let held = self.held();
         let own = held.of(&holder());
+        if !memory.allows(own, self.total) {
+            return Supply::Exhausted;
+        }
         // Others may have exceeded their shares, which must not cost a holder with less than half of an equal part.
-        if own * held.by_holder.len() < self.total / 2 {
+        if !is_short || own * held.by_holder.len() < self.total / 2 {
             Supply::Enough
         } else if may_hold(own, held.counted, self.total) {
             Supply::Short
@@ -94,7 +98,7 @@ impl Account {
     /// Returns the supply for a queue with this creator.
     pub(crate) fn supply(&self, creator: Option<u64>) -> Supply {
         let Some(own) = &self.0 else { return Supply::Enough };
-        own.memory.0.queues.supply(|| own.holder_of(creator))
+        own.memory.0.queues.supply(|| own.holder_of(creator), own.memory.shortage().state())
     }
 
     /// Returns an empty charge for a queue with this creator.

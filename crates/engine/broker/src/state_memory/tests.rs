@@ -5,7 +5,7 @@ use highwater_groups::queue::Supply;
 use super::*;
 
 fn accounts<const N: usize>(users: [&str; N]) -> [Account; N] {
-    let memory = StateMemory::new(2_000);
+    let memory = StateMemory::new(2_000, Shortage::default());
     users.map(|name| memory.account(TopicHolder::User(name.into())))
 }
 
@@ -35,7 +35,7 @@ fn only_the_largest_are_cut() {
 
 #[test]
 fn a_queue_beyond_the_share_of_its_creator_does_not_slow_down_the_other_readers_of_its_topic() {
-    let account = StateMemory::new(200 << 20).account(TopicHolder::User("owner".into()));
+    let account = StateMemory::new(200 << 20, Shortage::default()).account(TopicHolder::User("owner".into()));
     let mut modest = account.for_queue(None);
     modest.set(10 << 20);
     let mut greedy = account.for_queue(Some(7));
@@ -49,4 +49,22 @@ fn a_queue_beyond_the_share_of_its_creator_does_not_slow_down_the_other_readers_
     assert_eq!(account.supply(Some(7)), Supply::Enough);
     modest.set(99 << 20);
     assert_eq!(account.supply(Some(creator_hash("owner"))), Supply::Exhausted, "a user has one share");
+}
+
+#[test]
+fn only_users_with_little_store_more_while_a_node_is_short_of_memory() {
+    let memory = StateMemory::new(64 << 20, Shortage::default());
+    let [greedy, other] = ["greedy", "other"].map(|name| memory.account(TopicHolder::User(name.into())));
+    greedy.set(Part::Kept, 2 << 20);
+    let mut queue = greedy.for_queue(None);
+    queue.set(2 << 20);
+
+    memory.shortage().note_other(highwater_types::NodeId::new(2), 1);
+    assert!(matches!(greedy.check(1), Err(NoMemory::Short(_))));
+    assert!(greedy.check(0).is_ok() && other.check(2 << 20).is_ok());
+    assert_eq!([greedy.supply(None), other.supply(None)], [Supply::Exhausted, Supply::Enough]);
+
+    memory.shortage().review_others();
+    assert!(greedy.check(1).is_ok());
+    assert_eq!(greedy.supply(None), Supply::Enough);
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_types::shares::may_hold;
+use highwater_types::shares::{MemoryState, may_hold};
 use highwater_types::{Timestamp, UserName};
 
 use super::{Command, Decision, Status, TransactionError, TransactionalId, decide};
@@ -38,13 +38,14 @@ impl StatusTable {
     }
 
     /// Decides a command, unless it takes the creator of its id beyond its share.
-    pub fn decide(&self, id: &TransactionalId, command: &Command, now: Timestamp) -> Decision {
+    pub fn decide(&self, id: &TransactionalId, command: &Command, now: Timestamp, memory: MemoryState) -> Decision {
         let known = self.statuses.get(id);
         let decision = decide(id, known.map(Arc::as_ref), command, now);
         let Some(status) = decision.status.as_ref().filter(|status| status.creator.is_some()) else { return decision };
         let more = weight_of(status).saturating_sub(known.map_or(0, |known| weight_of(known)));
         let held = self.by_creator.get(&status.creator).copied().unwrap_or(0);
-        match more == 0 || may_hold(held + more, self.weight + more, WEIGHT_MAX) {
+        let has_room = may_hold(held + more, self.weight + more, WEIGHT_MAX) && memory.allows(held + more, WEIGHT_MAX);
+        match more == 0 || has_room {
             true => decision,
             false => Decision { status: known.cloned(), answer: Err(TransactionError::NoRoom) },
         }
@@ -95,7 +96,8 @@ mod tests {
     fn start(table: &mut StatusTable, user: &str, number: i64, partitions: u32) -> Result<(), TransactionError> {
         let id = TransactionalId::new(&format!("{user}-{number}")).unwrap();
         let mut run = |command| {
-            let Decision { status, answer } = table.decide(&id, &command, Timestamp::from_ms(number));
+            let Decision { status, answer } =
+                table.decide(&id, &command, Timestamp::from_ms(number), MemoryState::Enough);
             table.set(&id, status.as_ref());
             answer.map(|_| status.unwrap().producer)
         };

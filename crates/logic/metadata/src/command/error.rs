@@ -1,5 +1,6 @@
 //! The reasons for which a command is refused.
 
+use highwater_types::shares::MEMORY_IS_SHORT;
 use highwater_types::{ClusterId, ErrorCode, FeatureLevel, NodeId, TopicName, TopicPartition, limits};
 
 use crate::access::RULES_MAX;
@@ -243,6 +244,8 @@ pub enum CommandError {
     TooManyConfiguredGroups,
     #[error("user '{user}' has its share of the {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     GroupSettingsShare { user: String },
+    #[error("{holder} gets no more {what}, because {MEMORY_IS_SHORT}")]
+    MemoryShort { holder: crate::TopicHolder, what: &'static str },
     #[error(
         "{holder} would exceed its share of the replicas, which is 19/20 of what others leave of {per_node_max} on each \
          node; delete topics or queues, use fewer partitions, or raise limits.replicas"

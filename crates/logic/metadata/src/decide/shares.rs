@@ -1,10 +1,11 @@
-//! Keeps one user from taking all replicas of the cluster or of a node, by whichever command it gets them.
+//! Keeps one user from taking all replicas of the cluster or of a node, or the last memory, by whichever command.
 
+use highwater_routing::topology::Change;
 use highwater_types::shares::may_hold;
 use highwater_types::{TopicId, UserName};
 
 use crate::image::Holdings;
-use crate::{CommandError, Context, MetadataImage, MetadataRecord, Topic};
+use crate::{CommandError, Context, MetadataImage, MetadataRecord, Topic, TopicHolder};
 
 /// Returns the creator of a new topic. Administrators create topics for others, so each of theirs has its own share.
 pub(super) fn creator(image: &MetadataImage, context: &Context) -> Option<UserName> {
@@ -13,6 +14,7 @@ pub(super) fn creator(image: &MetadataImage, context: &Context) -> Option<UserNa
 
 /// Refuses the records of a user's command if they take a topic's holder beyond its share.
 pub(super) fn check(before: &MetadataImage, records: &[MetadataRecord], context: &Context) -> Result<(), CommandError> {
+    check_definitions(before, records, context)?;
     let mut changed = records.iter().filter_map(topic_that_may_grow).peekable();
     if context.user.is_none() || changed.peek().is_none() {
         return Ok(());
@@ -20,10 +22,39 @@ pub(super) fn check(before: &MetadataImage, records: &[MetadataRecord], context:
     let mut after = before.clone();
     records.iter().for_each(|record| after.replay(record));
     let per_node_max = context.policy.replicas_per_node_max;
-    match changed.filter_map(|id| after.topic_by_id(id)).find(|topic| !fits(topic, before, &after, context)) {
-        Some(topic) => Err(CommandError::ReplicaShare { holder: topic.holder(), per_node_max }),
-        None => Ok(()),
+    let total = per_node_max.saturating_mul(after.members().len());
+    for topic in changed.filter_map(|id| after.topic_by_id(id)) {
+        if !fits(topic, before, &after, context) {
+            return Err(CommandError::ReplicaShare { holder: topic.holder(), per_node_max });
+        }
+        let wanted = after.holdings_with(topic).wanted;
+        if !context.policy.memory.allows(wanted, total) && wanted > before.holdings_with(topic).wanted {
+            return Err(CommandError::MemoryShort { holder: topic.holder(), what: "replicas" });
+        }
     }
+    Ok(())
+}
+
+fn check_definitions(image: &MetadataImage, records: &[MetadataRecord], context: &Context) -> Result<(), CommandError> {
+    if let Some(user) = &context.user
+        && records.iter().any(adds_to_definitions)
+        && !image.topology().may_grow(user, context.policy.memory)
+    {
+        let holder = TopicHolder::User(user.clone());
+        return Err(CommandError::MemoryShort { holder, what: "exchanges, queues and bindings" });
+    }
+    Ok(())
+}
+
+const fn adds_to_definitions(record: &MetadataRecord) -> bool {
+    let MetadataRecord::Topology(change) = record else { return false };
+    matches!(
+        change,
+        Change::ExchangeDeclared { .. }
+            | Change::ExchangeAltered { .. }
+            | Change::QueueDeclared(_)
+            | Change::Bound { .. }
+    )
 }
 
 fn fits(topic: &Topic, before: &MetadataImage, after: &MetadataImage, context: &Context) -> bool {

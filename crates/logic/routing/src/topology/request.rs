@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use highwater_types::shares::MemoryState;
 use highwater_types::{FeatureLevel, oneof};
 
 use super::limits::{self, check_room};
@@ -264,7 +265,15 @@ impl Topology {
     }
 
     fn check_measure(&self, measure: Measure, creator: &Creator) -> Result<(), Refusal> {
-        measure
-            .check(creator, |user| self.vhosts.iter().map(|(name, it)| it.accounts.of(user).get(measure, name)).sum())
+        measure.check(creator, |user| self.used(measure, user))
+    }
+
+    /// Returns whether the memory of the nodes allows a user to add to its definitions.
+    pub fn may_grow(&self, user: &str, memory: MemoryState) -> bool {
+        Measure::ALL.into_iter().all(|measure| memory.allows(self.used(measure, Some(user)), measure.share().0))
+    }
+
+    fn used(&self, measure: Measure, user: Option<&str>) -> usize {
+        self.vhosts.iter().map(|(name, it)| it.accounts.of(user).get(measure, name)).sum()
     }
 }

@@ -66,8 +66,10 @@ pub(super) enum Measure {
 }
 
 impl Measure {
+    pub(super) const ALL: [Self; 5] = [Self::Exchanges, Self::Queues, Self::Bindings, Self::Bytes, Self::Memory];
+
     /// Returns what one user may have, and the name of the measure in refusals.
-    const fn share(self) -> (usize, &'static str) {
+    pub(super) const fn share(self) -> (usize, &'static str) {
         match self {
             Self::Exchanges => (limits::EXCHANGES_MAX, "exchanges"),
             Self::Queues => (limits::QUEUES_MAX, "queues"),

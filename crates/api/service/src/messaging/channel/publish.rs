@@ -81,7 +81,10 @@ impl Channel {
             self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
         }
         match &mut self.transaction {
-            Some(transaction) => transaction.add(outgoing, &self.service.budget(Budget::MessagesInMemory))?,
+            Some(transaction) => {
+                let memory = self.service.budget(Budget::MessagesInMemory);
+                transaction.add(outgoing, &memory, self.service.router.shortage().state())?;
+            }
             None => self.send(outgoing),
         }
         Ok(())

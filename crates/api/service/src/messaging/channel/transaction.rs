@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_runtime::admission::ByteBudget;
+use highwater_types::shares::{MEMORY_IS_SHORT, MemoryState};
 
 use super::deliveries::Origin;
 use super::publish::Outgoing;
@@ -25,7 +26,11 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget) -> Result<()> {
+    pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget, state: MemoryState) -> Result<()> {
+        if !state.allows(memory.held(), memory.total()) {
+            let text = format!("the transaction takes no more messages, because {MEMORY_IS_SHORT}");
+            return Err(Refusal::new(RefusalKind::ResourceLimit, text).into());
+        }
         let bytes = outgoing.size();
         self.bytes += bytes;
         let permit = memory.try_acquire(bytes).filter(|_| self.bytes <= MEMORY_SHARE_BYTES).ok_or_else(|| {

@@ -219,6 +219,7 @@ impl Partitions {
             images: self.spec.images.clone(),
             config: self.spec.groups,
             calls: self.spec.transactions.clone(),
+            shortage: self.spec.memory.shortage().clone(),
         })
         .await
     }

@@ -3,6 +3,7 @@
 //! Each operation has an enum; errors that several operations share have enums of their own. The names are Kafka's
 //! where Kafka has one.
 
+use highwater_types::shares::MEMORY_IS_SHORT;
 use highwater_types::{TopicId, UserName};
 
 use crate::consumer::ids::{GenerationId, GroupId, InstanceId, MemberId};
@@ -288,4 +289,7 @@ pub enum NoRoom {
          groups, or raise limits.memory_bytes"
     )]
     Memory(GroupId, UserName),
+    /// The user has more than it may have while a node is short of memory.
+    #[error("group '{0}' of user '{1}' cannot grow, because {MEMORY_IS_SHORT}")]
+    MemoryShort(GroupId, UserName),
 }

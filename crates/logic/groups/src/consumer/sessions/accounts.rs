@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use highwater_types::UserName;
-use highwater_types::shares::may_hold;
+use highwater_types::shares::{MemoryState, may_hold};
 
 use super::Sessions;
 use super::step::Step;
@@ -44,6 +44,7 @@ impl Usage {
 
 #[derive(Debug, Default)]
 pub(super) struct Accounts {
+    memory: MemoryState,
     all: Usage,
     by_user: BTreeMap<UserName, Usage>,
     measure_at: Moment,
@@ -64,6 +65,11 @@ impl Accounts {
 }
 
 impl Sessions {
+    /// Sets the state of the memory for the commands that follow.
+    pub const fn set_memory(&mut self, memory: MemoryState) {
+        self.accounts.memory = memory;
+    }
+
     /// Charges what a command may add to the creator of its group.
     pub(super) fn charge(
         &mut self,
@@ -90,6 +96,9 @@ impl Sessions {
         }
         if !may_hold(own.bytes, all.bytes, self.config.memory_bytes) {
             return Err(NoRoom::Memory(group.clone(), user));
+        }
+        if !accounts.memory.allows(own.bytes, self.config.memory_bytes) {
+            return Err(NoRoom::MemoryShort(group.clone(), user));
         }
         if creator.is_none() {
             accounts.unrecorded.insert(group.clone(), user.clone());

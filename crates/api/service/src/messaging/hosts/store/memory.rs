@@ -11,6 +11,7 @@ use highwater_groups::queue::{self as engine, Priority, QueueConfig};
 use highwater_routing::topology::Queue;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_types::Offset;
+use highwater_types::shares::MEMORY_IS_SHORT;
 use tokio::time::Instant;
 
 use crate::messaging::hosts::appender::Incoming;
@@ -93,7 +94,7 @@ impl MemoryStore {
         let has_room = |used| {
             used < MEMORY_SHARE_BYTES / 2 && self.memory.available() > self.left_to_others(used) + SMALL_BYTES_MAX
         };
-        if self.full.is_some() && has_room(self.messages.lock().bytes) {
+        if self.full.is_some() && self.may_grow() && has_room(self.messages.lock().bytes) {
             self.full = None;
         }
     }
@@ -101,6 +102,10 @@ impl MemoryStore {
     /// Returns the memory of its user that a queue of this size must not take.
     fn left_to_others(&self, used: usize) -> usize {
         if used > SMALL_BYTES_MAX { self.memory.total() / 8 } else { 0 }
+    }
+
+    fn may_grow(&self) -> bool {
+        self.service.router.shortage().state().allows(self.memory.held(), self.memory.total())
     }
 
     fn is_consumed(&self) -> bool {
@@ -147,6 +152,9 @@ impl MemoryStore {
         };
         if *used + bytes > MEMORY_SHARE_BYTES {
             return Err(full("a queue", MEMORY_SHARE_BYTES));
+        }
+        if !self.may_grow() {
+            return Err(format!("{} is full, because {MEMORY_IS_SHORT}", self.queue));
         }
         let permit = self.memory.try_acquire(bytes).filter(|_| self.memory.available() >= self.left_to_others(*used));
         let permit = permit.inspect(|_| *used += bytes);
