@@ -41,7 +41,7 @@ pub use each::{EachRecord, each_record};
 pub use error::{BatchError, RecordProblem};
 pub use gap::gap;
 pub use header::{BatchHeader, HEADER_BYTES, ProducerStamp, stamp};
-pub use marker::{Marker, is_abort_marker};
+pub use marker::{Marker, is_abort_marker, marker_without_producer};
 pub use records::{HeaderName, Record, RecordHeader, Records, records};
 pub use retain::{RecordKey, each_key, empty_batch, retain};
 pub use valid::{PackedBatch, ValidBatch};

@@ -3,12 +3,14 @@
 //! As in Kafka, the high watermark in an answer without records is what this replica knows. `ListOffsets` confirms the
 //! end of a partition with the other replicas.
 
+mod gaps;
 mod request;
 mod response;
 mod session;
 
 use std::sync::atomic::Ordering;
 
+use self::gaps::GapForm;
 use self::session::CachedFetchSession;
 pub(crate) use self::session::{SessionLimits, SessionSlot};
 use super::call::{Call, throttle_ms};
@@ -20,13 +22,16 @@ pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut Session
     let turn = front.turns.fetch_add(1, Ordering::Relaxed);
     let mut request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
     request.fetch.wait = request.fetch.wait.min(call.wait_max);
+    let gap_form = GapForm::of(call.version, &request);
     Ok(match slot.enter(&request, client.holder(), &front.fetch_sessions, client.clock().instant()) {
         Ok(Some(CachedFetchSession { id, partitions, .. })) => {
-            let changes = client.fetch_in(partitions, &request.fetch).await;
+            let mut changes = client.fetch_in(partitions, &request.fetch).await;
+            gap_form.apply(changes.iter_mut().flat_map(|change| &mut change.result));
             response::changed(call.writer(), call.version, throttle_ms(client), *id, changes)
         }
         Ok(None) => {
-            let results = client.fetch(&request.fetch).await;
+            let mut results = client.fetch(&request.fetch).await;
+            gap_form.apply(results.iter_mut().flatten());
             response::found(call.writer(), call.version, throttle_ms(client), &request.fetch, results)
         }
         Err(code) => response::refused(call.writer(), call.version, code),

@@ -35,6 +35,16 @@ pub fn is_abort_marker(batch: &Bytes) -> bool {
     key.is_some_and(|key| key.get(2..4) == ABORT.get(2..4))
 }
 
+/// Returns a marker that ends no transaction, with the offsets and times of an empty batch. Its record has the first offset.
+#[must_use]
+pub fn marker_without_producer(empty: BatchHeader) -> Option<Bytes> {
+    let mut builder = BatchBuilder::new(Compression::None);
+    builder.append(Timestamp::from_ms(0), Some(COMMIT), Some(VALUE), super::NO_HEADERS).ok()?;
+    let mut batch = Vec::from(builder.finish().ok()?);
+    BatchHeader { total_bytes: batch.len(), is_control: true, record_count: 1, ..empty }.write(&mut batch)?;
+    Some(batch.into())
+}
+
 impl Marker {
     /// Encodes the marker.
     ///
