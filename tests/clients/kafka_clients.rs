@@ -8,8 +8,11 @@ use std::path::Path;
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::compose::root;
+use highwater_tests::examples::{self, Kit};
 use highwater_tests::kafka_clients::{Script, Tap, Tool, installed, run};
 use highwater_tests::skip;
+
+use crate::sqs_clients::run_pytest;
 
 /// Runs one script against this number of nodes.
 async fn works(script: &str, tool: Tool, nodes: u64) {
@@ -115,4 +118,26 @@ async fn a_search_for_a_coordinator_outlasts_its_election() {
 #[ignore = "takes both cores for minutes: just kafka-systems"]
 async fn connect_and_streams_count_exactly_through_kills() {
     works("systems.py", Tool::Java, 3).await;
+}
+
+#[test]
+fn seven_clients_read_over_each_kind_of_gap() {
+    let tools = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let needed = [
+        ("JARS", installed(Tool::Java, tools)),
+        ("GO_OFFSETS", installed(Tool::Go, tools)),
+        ("KAFKA_PYTHON", installed(Tool::Python, tools)),
+        ("NODE_PATH", examples::installed(Kit::Node, tools).map(|packages| packages.join("node_modules"))),
+    ];
+    run_pytest("mirror_clients", &["test_gaps.py"], |command| {
+        for (variable, found) in needed {
+            match found {
+                Ok(path) => _ = command.env(variable, path),
+                Err(why) => {
+                    command.env_remove(variable);
+                    skip(&format!("gaps with the clients that need {variable}"), why);
+                }
+            }
+        }
+    });
 }

@@ -13,6 +13,8 @@ pub enum Tool {
     Kcat,
     /// A folder with Kafka's client for Java and its command line tools.
     Java,
+    /// A program that reads with franz-go, sarama or kafka-go.
+    Go,
 }
 
 /// Returns the path of a tool, and installs it below `folder` first if needed.
@@ -31,6 +33,7 @@ pub fn installed(tool: Tool, folder: &Path) -> Result<PathBuf, String> {
         Tool::Python => "python",
         Tool::Kcat => "kcat",
         Tool::Java => "java",
+        Tool::Go => "go",
     };
     let script = super::script::folder().join("install");
     let ran = Command::new(script).arg(name).arg(folder.join("kafka-clients")).output();
