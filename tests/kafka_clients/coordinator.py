@@ -1,8 +1,21 @@
-"""A request for a coordinator that was just killed waits for the next one, because librdkafka soon stops asking."""
+"""librdkafka finds its coordinators again after nodes were killed, although it soon stops asking."""
 
 import struct
+import threading
 
-from common import BOOTSTRAP, equal, find_coordinator, highwater, kill_leader, start_nodes, step, wait_for
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from common import (
+    BOOTSTRAP,
+    equal,
+    find_coordinator,
+    highwater,
+    kill_all_nodes,
+    kill_leader,
+    start_nodes,
+    step,
+    wait_for,
+)
 
 GROUPS = [f"group-{number}" for number in range(40)]
 
@@ -24,3 +37,27 @@ with step("one of librdkafka's three attempts succeeds during an election"):
         answered = sorted(errors(address) for address in BOOTSTRAP.split(","))
     equal(answered, [[], [0], [0]], "the error codes of the nodes")
     start_nodes()
+
+producer = Producer({"bootstrap.servers": BOOTSTRAP, "transactional.id": "any", "log_level": 0})
+group = Consumer({"group.id": "any", "log_level": 0}).consumer_group_metadata()
+committed = []
+
+
+def commit(offset):
+    producer.begin_transaction()
+    producer.produce("any", b"v", partition=0)
+    # A connection that is made after the next call has begun would end its wait.
+    producer.flush()
+    producer.send_offsets_to_transaction([TopicPartition("any", 0, offset)], group)
+    producer.commit_transaction()
+    committed.append(offset)
+
+
+with step("a producer sends offsets after all nodes were down"):
+    producer.init_transactions()
+    commit(1)
+    kill_all_nodes()
+    start_nodes()
+    # In a thread, because the call that hangs ignores its timeout.
+    threading.Thread(target=commit, args=[2], daemon=True).start()
+    wait_for("the second commit", lambda: committed == [1, 2])

@@ -133,6 +133,19 @@ def times():
     reader.close()
 
 
+def pinned():
+    """A client that is given a release uses its versions, whatever the node has advertised."""
+    create("pinned")
+    sender = producer(api_version=(3, 9))
+    sent([sender.send("pinned", b"v")])
+    sender.close()
+    reader = consumer("pinned", api_version=(3, 9))
+    reader.subscribe(["pinned"])
+    read(reader, 1)
+    reader.commit()
+    reader.close()
+
+
 def over_grpc():
     create("both")
     sender = producer()
@@ -273,6 +286,6 @@ def session():
 if SESSION:
     session()
     raise SystemExit
-for part in [administration, compressions, times, over_grpc, shared] + ([through_a_kill] if NODES > 1 else []):
+for part in [administration, compressions, times, over_grpc, shared] + ([through_a_kill] if NODES > 1 else [pinned]):
     with step(part.__name__):
         part()

@@ -12,7 +12,7 @@ mod describe;
 mod lag;
 mod list;
 mod offsets;
-mod patterns;
+pub(crate) mod patterns;
 mod seek;
 mod session;
 

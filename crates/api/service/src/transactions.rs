@@ -71,21 +71,23 @@ impl Service {
         Ok(self.coordinate(Route::Local, &id, init).await?.producer)
     }
 
-    /// Adds partitions, which must exist, to the transaction of a producer at its request.
+    /// Adds partitions, which must exist, to the transaction of a producer at its request. Without `may_add` it only
+    /// checks that the transaction is open and has them.
     pub(crate) async fn add_to_transaction(
         &self,
         id: &str,
         producer: Producer,
         participants: Vec<TopicPartition>,
-    ) -> Result<()> {
+        may_add: bool,
+    ) -> Result<Arc<Status>> {
         let id = self.transactional_id(id)?;
-        self.coordinate(Route::Local, &id, Command::Join { producer, participants, may_add: true }).await.map(drop)
+        self.coordinate(Route::Local, &id, Command::Join { producer, participants, may_add }).await
     }
 
     /// Does the same for the offsets of a consumer group.
     pub(crate) async fn add_offsets_to_transaction(&self, id: &str, producer: Producer, group: &GroupId) -> Result<()> {
         let coordinator = coordinators::of_group(&self.router, &self.controller, group).await?;
-        self.add_to_transaction(id, producer, vec![coordinator]).await
+        self.add_to_transaction(id, producer, vec![coordinator], true).await.map(drop)
     }
 
     /// Returns the open transaction once it includes these partitions, which must exist. Without `may_add` it only

@@ -36,4 +36,5 @@ mod tiered;
 mod topics;
 mod transactions;
 mod transcripts;
+mod versions;
 mod witness;

@@ -2,7 +2,8 @@
 //!
 //! Owns: the only list of versions. `ApiVersions`, the version check and `docs/protocols/kafka.md` all use it.
 //!
-//! Invariant: everything in the table is implemented.
+//! Invariant: everything in the table is implemented, in all versions that Kafka 4.4 serves. Some clients infer a
+//! release from a few rows, and then use its versions of all other APIs.
 
 macro_rules! apis {
     ($($(#[$doc:meta])* $name:ident = $key:literal, $min:literal..=$max:literal, flexible from $flexible:literal;)+) => {
@@ -49,9 +50,9 @@ macro_rules! apis {
 
 apis! {
     /// Stores records.
-    Produce = 0, 3..=12, flexible from 9;
+    Produce = 0, 3..=13, flexible from 9;
     /// Reads records.
-    Fetch = 1, 4..=16, flexible from 12;
+    Fetch = 1, 4..=18, flexible from 12;
     /// Finds offsets by timestamp, and the start and end of partitions.
     ListOffsets = 2, 1..=11, flexible from 6;
     /// Lists the nodes, the topics, and the leaders of their partitions.
@@ -61,7 +62,7 @@ apis! {
     /// Returns the committed offsets of a consumer group.
     OffsetFetch = 9, 1..=10, flexible from 6;
     /// Finds the coordinator of a consumer group.
-    FindCoordinator = 10, 0..=4, flexible from 3;
+    FindCoordinator = 10, 0..=6, flexible from 3;
     /// Joins a consumer group.
     JoinGroup = 11, 0..=9, flexible from 6;
     /// Reports that a member is alive.
@@ -77,7 +78,7 @@ apis! {
     /// Chooses the mechanism of a login.
     SaslHandshake = 17, 0..=1, flexible from 2;
     /// Lists the APIs in this table.
-    ApiVersions = 18, 0..=4, flexible from 3;
+    ApiVersions = 18, 0..=5, flexible from 3;
     /// Creates topics.
     CreateTopics = 19, 2..=7, flexible from 5;
     /// Deletes topics.
@@ -89,15 +90,15 @@ apis! {
     /// Finds where the records of a leader epoch end.
     OffsetForLeaderEpoch = 23, 2..=4, flexible from 4;
     /// Adds partitions to a transaction.
-    AddPartitionsToTxn = 24, 0..=3, flexible from 3;
+    AddPartitionsToTxn = 24, 0..=5, flexible from 3;
     /// Adds the offsets of a group to a transaction.
     AddOffsetsToTxn = 25, 0..=4, flexible from 3;
     /// Commits or aborts a transaction.
     EndTxn = 26, 0..=5, flexible from 3;
     /// Aborts a transaction that hangs.
-    WriteTxnMarkers = 27, 1..=1, flexible from 1;
+    WriteTxnMarkers = 27, 1..=2, flexible from 1;
     /// Commits offsets in a transaction.
-    TxnOffsetCommit = 28, 0..=5, flexible from 3;
+    TxnOffsetCommit = 28, 0..=6, flexible from 3;
     /// Lists the rules about permissions.
     DescribeAcls = 29, 1..=3, flexible from 2;
     /// Adds rules about permissions.
@@ -109,13 +110,13 @@ apis! {
     /// Replaces all settings of topics.
     AlterConfigs = 33, 0..=2, flexible from 2;
     /// Returns the disk usage of replicas.
-    DescribeLogDirs = 35, 1..=4, flexible from 2;
+    DescribeLogDirs = 35, 1..=5, flexible from 2;
     /// Logs in.
     SaslAuthenticate = 36, 0..=2, flexible from 2;
     /// Adds partitions to topics.
     CreatePartitions = 37, 0..=3, flexible from 2;
     /// Deletes consumer groups.
-    DeleteGroups = 42, 0..=2, flexible from 2;
+    DeleteGroups = 42, 0..=3, flexible from 2;
     /// Makes preferred replicas the leaders.
     ElectLeaders = 43, 0..=2, flexible from 2;
     /// Changes single settings of topics.
@@ -143,7 +144,7 @@ apis! {
     /// Describes transactions.
     DescribeTransactions = 65, 0..=0, flexible from 0;
     /// Lists transactional ids.
-    ListTransactions = 66, 0..=1, flexible from 0;
+    ListTransactions = 66, 0..=2, flexible from 0;
     /// Joins a group of the consumer protocol, stays in it, or leaves it.
     ConsumerGroupHeartbeat = 68, 0..=1, flexible from 0;
     /// Describes groups of the consumer protocol.

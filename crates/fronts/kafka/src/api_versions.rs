@@ -8,14 +8,14 @@ use super::call::Call;
 use super::error::KafkaCode;
 use super::wire::{Malformed, Writer};
 
+/// The node that a client expects at a bootstrap address.
+const ANY_NODE: i32 = -1;
+
 pub(super) fn answer(mut call: Call, guest: &Guest) -> Result<Writer, Malformed> {
     if !call.api.serves(call.version) {
         return Ok(of_unknown_version());
     }
-    let code = match check(&mut call)? {
-        true => KafkaCode::NONE,
-        false => KafkaCode::INVALID_REQUEST,
-    };
+    let code = check(&mut call, guest)?;
     let mut body = call.writer();
     body.i16(code.number());
     body.structs(Api::ALL, |body, api| write(body, *api));
@@ -53,14 +53,23 @@ fn write_features(body: &mut Writer, level: FeatureLevel) {
     body.tagged([supported, epoch, finalized]);
 }
 
-/// Returns whether the client's name and version are valid; older versions of the request do not contain them.
-fn check(call: &mut Call) -> Result<bool, Malformed> {
+/// Checks the client's name and version, and that it has reached the node that it meant (KIP-1242).
+fn check(call: &mut Call, guest: &Guest) -> Result<KafkaCode, Malformed> {
     if call.version < 3 {
-        return Ok(true);
+        return Ok(KafkaCode::NONE);
     }
-    let (name, version) = (call.body.text()?, call.body.text()?);
+    let name = call.body.text()?;
+    let version = call.body.text()?;
+    let cluster = if call.version >= 5 { call.body.nullable_text()? } else { None };
+    let node = if call.version >= 5 { call.body.i32()? } else { ANY_NODE };
     call.body.tags()?;
-    Ok(is_plain(&name) && is_plain(&version))
+    if !is_plain(&name) || !is_plain(&version) || cluster.is_none() != (node == ANY_NODE) {
+        return Ok(KafkaCode::INVALID_REQUEST);
+    }
+    if cluster.is_some_and(|cluster| guest.is_misrouted(&cluster, node)) {
+        return Ok(KafkaCode::REBOOTSTRAP_REQUIRED);
+    }
+    Ok(KafkaCode::NONE)
 }
 
 /// Returns whether the text has only letters, digits, hyphens and dots, with a letter or digit at both ends.

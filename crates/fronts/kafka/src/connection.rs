@@ -102,6 +102,9 @@ async fn accept_requests(
             frame = frames.next() => frame,
             () = &mut closing => return,
             never = sessions.fetch.expire() => match never {},
+            () = sessions.stalls.silent_after_adding_offsets() => {
+                return tracing::debug!(%peer, "closed a Kafka connection whose producer may be waiting for a coordinator");
+            }
             () = sasl.ended() => {
                 return tracing::debug!(%peer, "closed a Kafka connection whose login is no longer valid");
             }

@@ -44,6 +44,10 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
             body.i64(number(disk.total_bytes));
             body.i64(number(disk.free_bytes));
         }
+        if version >= 5 {
+            // Kafka calls such a directory cordoned.
+            body.bool(disk.is_leaving);
+        }
     });
     body.tags();
     Ok(body)

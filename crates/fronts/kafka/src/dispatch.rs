@@ -31,6 +31,7 @@ const SHORT_WAIT: Duration = Duration::from_millis(100);
 pub(super) struct Sessions {
     pub(super) fetch: SessionSlot,
     share: highwater_service::ShareSessions,
+    pub(super) stalls: transactions::stalls::Stalls,
 }
 
 /// Accepts a request. `permit` covers its bytes.
@@ -62,8 +63,12 @@ pub(super) async fn accept(
             let Ok(_decoded) = context.client.admit_decoded(call.body.unread_bytes() * DECODED_GROWTH).await else {
                 return Ok(Pending::Ready(Outcome::Close));
             };
+            sessions.stalls.note_request(&call);
             let body = answer(call, context, sessions).await?;
             drop(permit);
+            if sessions.stalls.has_stopped_searching() {
+                return Ok(Pending::Ready(Outcome::Close));
+            }
             with_memory(envelope.seal(body), context).await
         }
     };
@@ -112,7 +117,7 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::Metadata => Box::pin(metadata::answer(call, context)),
         Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),
         Api::OffsetFetch => Box::pin(groups::offset_fetch::answer(call, context)),
-        Api::FindCoordinator => Box::pin(groups::find_coordinator::answer(call, context)),
+        Api::FindCoordinator => Box::pin(groups::find_coordinator::answer(call, context, &mut sessions.stalls)),
         Api::Heartbeat => Box::pin(groups::heartbeat::answer(call, context)),
         Api::LeaveGroup => Box::pin(groups::leave::answer(call, context)),
         Api::DescribeGroups => Box::pin(groups::describe::answer(call, context)),
@@ -126,7 +131,7 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::EndTxn => Box::pin(transactions::producer::end(call, context)),
         Api::WriteTxnMarkers => Box::pin(transactions::admin::write_markers(call, context)),
         Api::DescribeTransactions => Box::pin(transactions::admin::describe(call, context)),
-        Api::ListTransactions => ready(transactions::admin::list(call, context)),
+        Api::ListTransactions => Box::pin(transactions::admin::list(call, context)),
         Api::DescribeQuorum => Box::pin(describe_quorum::answer(call, context)),
         Api::CreateTopics => Box::pin(create_topics::answer(call, context)),
         Api::DeleteRecords => Box::pin(delete_records::answer(call, context)),

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::api::Api;
 use super::frame::{FrameError, PAUSE_TIMEOUT};
+use super::produce::FIRST_WITH_IDS;
 use super::wire::Omitted;
 
 /// The maximum size of the names and numbers around the batches.
@@ -60,7 +61,11 @@ impl FieldReader<'_> {
         self.text().await?;
         let (_acks, _timeout): ([u8; 2], [u8; 4]) = (self.fixed().await?, self.fixed().await?);
         for _ in 0..self.length().await?.unwrap_or(0) {
-            self.text().await?;
+            if version >= FIRST_WITH_IDS {
+                let _topic_id: [u8; 16] = self.fixed().await?;
+            } else {
+                self.text().await?;
+            }
             for _ in 0..self.length().await?.unwrap_or(0) {
                 let _partition: [u8; 4] = self.fixed().await?;
                 self.records().await?;

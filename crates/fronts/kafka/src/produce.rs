@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::BytePermit;
-use highwater_service::{ApiError, Append, LogStart, Queued, Received, StoredBatch};
+use highwater_service::{ApiError, Append, FetchTopic, LogStart, Queued, Received, StoredBatch};
 use highwater_types::{Offset, Timestamp};
 use tokio::task::coop::unconstrained;
 use tokio::time::sleep;
@@ -21,10 +21,15 @@ use super::call::{Call, Envelope, Outcome, Pending, throttle_ms};
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::rejection::rejected;
-use super::wire::{ByTopic, Malformed, Reader, Writer};
+use super::wire::{Malformed, Reader, Writer};
 
 /// The upper limit for the client's timeout.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+
+/// From this version on, topics are identified by their ids.
+pub(super) const FIRST_WITH_IDS: i16 = 13;
+
+type Topics<P> = Vec<(FetchTopic, Vec<P>)>;
 
 /// A partition of the request with its result.
 struct Partition {
@@ -45,7 +50,9 @@ struct Form {
 pub(super) async fn accept(mut call: Call, permit: BytePermit, context: &Context) -> Result<Pending, Malformed> {
     let transactional_id = call.body.nullable_text()?;
     let (acks, timeout_ms) = (call.body.i16()?, call.body.i32()?);
-    let topics = call.body.topics(|body| Ok((body.i32()?, read_batch(body)?)))?;
+    let has_ids = call.version >= FIRST_WITH_IDS;
+    let partition = |body: &mut Reader| Ok((body.i32()?, read_batch(body)?));
+    let topics = call.body.structs(|body| Ok((body.topic(has_ids)?, body.structs(partition)?)))?;
     call.body.tags()?;
     let adds_partitions = call.version >= 12;
     let request =
@@ -79,12 +86,12 @@ fn acks_of(acks: i16) -> Result<Acks, ApiError> {
 }
 
 /// Closes the connection after a failure if the client wants no answers: this makes it search for the leader again.
-fn unanswered(queued: &ByTopic<Queued>) -> Outcome {
+fn unanswered(queued: &Topics<Queued>) -> Outcome {
     let failed = queued.iter().flat_map(|(_, partitions)| partitions).any(|partition| partition.batch.is_err());
     if failed { Outcome::Close } else { Outcome::Nothing }
 }
 
-async fn answer(queued: ByTopic<Queued>, timeout: Duration, form: Form) -> Outcome {
+async fn answer(queued: Topics<Queued>, timeout: Duration, form: Form) -> Outcome {
     let mut deadline = Box::pin(sleep(timeout));
     let mut decided = Vec::with_capacity(queued.len());
     // The last batch is usually decided last. Waiting in the order of the request would wake this task for each batch.
@@ -117,8 +124,11 @@ fn timed_out() -> Refusal {
     Refusal::new(KafkaCode::REQUEST_TIMED_OUT, "no result within the request's timeout; the batch may be stored")
 }
 
-fn write(mut body: Writer, version: i16, throttle_ms: i32, decided: ByTopic<Partition>) -> Writer {
-    body.topics(decided, |body, partition| write_partition(body, version, &partition));
+fn write(mut body: Writer, version: i16, throttle_ms: i32, decided: Topics<Partition>) -> Writer {
+    body.structs(decided, |body, (topic, partitions)| {
+        body.topic(&topic);
+        body.structs(partitions, |body, partition| write_partition(body, version, &partition));
+    });
     body.i32(throttle_ms);
     body.tags();
     body

@@ -12,15 +12,15 @@ use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::{BatchError, BatchHeader};
-use highwater_types::{ErrorCode, Offset, Operation, QuotaKind, Timestamp};
+use highwater_types::{ErrorCode, Offset, Operation, QuotaKind, Timestamp, TopicName};
 
 use super::Client;
-use super::lookups::of_transaction;
+use super::lookups::{of_transaction, unknown_topic_id};
 use crate::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
 use crate::convert::acks_of;
 use crate::local_replica::LocalReplica;
 use crate::transactions::{Admission, Producer};
-use crate::{ApiError, ByTopic, Rejection, Result, Subject};
+use crate::{ApiError, FetchTopic, Rejection, Result, Subject};
 
 const ACTION: &str = "append";
 
@@ -28,7 +28,7 @@ const ACTION: &str = "append";
 #[derive(Debug)]
 pub struct Append {
     /// The batches, with the numbers of their partitions.
-    pub topics: ByTopic<(i32, Received)>,
+    pub topics: Vec<(FetchTopic, Vec<(i32, Received)>)>,
     /// The condition for the acknowledgement, or why the one in the request is invalid, which rejects every batch.
     pub acks: Result<v1::Acks>,
     /// The id of a transactional producer.
@@ -116,24 +116,25 @@ impl Received {
 impl Client {
     /// Queues batches at their partitions. Waits for room in the queues, which is the back-pressure, but not for the
     /// acknowledgements.
-    pub fn append(&self, request: Append) -> BoxFuture<'_, ByTopic<Queued>> {
+    pub fn append(&self, request: Append) -> BoxFuture<'_, Vec<(FetchTopic, Vec<Queued>)>> {
         Box::pin(async move {
             let terms = self.terms_of(&request).await;
             let Append { topics, mut permit, .. } = request;
             self.0.pay(QuotaKind::ProducerByteRate, || batches(&topics).map(Bytes::len).sum()).await;
             let mut queued = Vec::with_capacity(topics.len());
             for (topic, batches) in topics {
-                let name = self.permitted_name(ACTION, Operation::Write, &topic);
+                let name = self.permitted_name_of(ACTION, Operation::Write, &topic);
                 let mut partitions = Vec::with_capacity(batches.len());
                 for (partition, batch) in batches {
-                    let found =
-                        name.as_ref().map_err(Clone::clone).and_then(|name| self.local_replica(name, partition));
+                    let found = name
+                        .as_ref()
+                        .map_err(Clone::clone)
+                        .and_then(|name| self.written_replica(&topic, name, partition));
                     let batch = match (&terms, &found) {
                         (Ok(terms), Ok(replica)) => {
                             self.queue_received(replica, batch, terms, &mut permit).await.map_err(Rejection::from)
                         }
-                        (Ok(_), Err(error)) => Err(error.clone().into()),
-                        (Err(rejection), _) => Err(rejection.clone()),
+                        (Err(rejection), _) | (Ok(_), Err(rejection)) => Err(rejection.clone()),
                     };
                     partitions.push(Queued { partition, log_start: LogStart(found.ok()), batch });
                 }
@@ -141,6 +142,16 @@ impl Client {
             }
             queued
         })
+    }
+
+    /// Returns the local replica of a partition, given the name that was found for its topic.
+    fn written_replica(&self, topic: &FetchTopic, name: &TopicName, partition: i32) -> Result<LocalReplica, Rejection> {
+        let replica = self.local_replica(name, partition)?;
+        match topic {
+            // The name has passed to a new topic while earlier batches waited for room.
+            FetchTopic::Id(id) if *id != replica.topic.id => Err(unknown_topic_id(*id)),
+            _ => Ok(replica),
+        }
     }
 
     async fn terms_of(&self, request: &Append) -> Result<Terms, Rejection> {
@@ -161,8 +172,10 @@ impl Client {
         let producer = batches(&request.topics).find_map(|batch| Producer::of(&BatchHeader::read(batch).ok()?))?;
         let mut replicas = Vec::new();
         for (topic, batches) in &request.topics {
-            let Ok(name) = self.permitted_name(ACTION, Operation::Write, topic) else { continue };
-            replicas.extend(batches.iter().filter_map(|(partition, _)| self.local_replica(&name, *partition).ok()));
+            let Ok(name) = self.permitted_name_of(ACTION, Operation::Write, topic) else { continue };
+            replicas.extend(
+                batches.iter().filter_map(|(partition, _)| self.written_replica(topic, &name, *partition).ok()),
+            );
         }
         Some(self.0.admit_to_transaction(id, producer, &replicas, request.adds_partitions).await)
     }
@@ -188,7 +201,7 @@ impl Client {
     }
 }
 
-fn batches(topics: &ByTopic<(i32, Received)>) -> impl Iterator<Item = &Bytes> {
+fn batches(topics: &[(FetchTopic, Vec<(i32, Received)>)]) -> impl Iterator<Item = &Bytes> {
     topics.iter().flat_map(|(_, batches)| batches).filter_map(|(_, received)| received.batch())
 }
 

@@ -1,8 +1,11 @@
 //! The operations on the cluster that have no request in `highwater.v1`: its nodes, their settings, elections and moves.
 
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
-use highwater_types::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
+use highwater_types::Operation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
+use highwater_types::{NodeId, PartitionId, TopicId, TopicPartition};
 
 use super::Client;
 use crate::topics::{
@@ -22,6 +25,17 @@ impl Client {
         Box::pin(async move {
             self.0.check("describe_quorum", &Access::cluster(Describe))?;
             Ok(cluster::quorum(&self.0).await)
+        })
+    }
+
+    /// Returns the node that keeps the state of a share group in a partition, which is the partition's leader; `None`
+    /// while there is none. The key is `GROUP:TOPIC_ID:PARTITION`.
+    pub fn find_share_state<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<Option<NodeId>>> {
+        Box::pin(async move {
+            self.0.check("find_share_state", &Access::cluster(ClusterAction))?;
+            let invalid = || ApiError::invalid("the key of a share coordinator must be GROUP:TOPIC_ID:PARTITION");
+            let at = partition_of_share_key(key).ok_or_else(invalid)?;
+            Ok(self.partition_leaders(vec![at]).await.get(&at).map(|(leader, _)| *leader))
         })
     }
 
@@ -77,4 +91,12 @@ impl Client {
             Ok(results)
         })
     }
+}
+
+fn partition_of_share_key(key: &str) -> Option<TopicPartition> {
+    let (rest, partition) = key.rsplit_once(':')?;
+    let (group, topic) = rest.rsplit_once(':')?;
+    let topic = TopicId::from_bytes(BASE64_URL_SAFE_NO_PAD.decode(topic).ok()?.try_into().ok()?);
+    let partition = PartitionId::new(partition.parse().ok()?);
+    (!group.is_empty()).then_some(TopicPartition { topic, partition })
 }

@@ -8,10 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::View;
-use highwater_metadata::Access;
-use highwater_types::{
-    ErrorCode, LeaderEpoch, NodeId, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits,
-};
+use highwater_types::{LeaderEpoch, NodeId, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits};
 use tokio::time::sleep;
 
 use super::Client;
@@ -19,7 +16,7 @@ use super::lookups::{in_epoch, negative_offset};
 use crate::fetch::{
     FOLLOWER_CHECK_INTERVAL, FetchSession, FetchedPartition, Limits, Lookup, Nearby, Partitions, ReaderRack,
 };
-use crate::{ApiError, Rejection, Result, Subject};
+use crate::{Rejection, Result};
 
 /// The request of [`Client::fetch`].
 #[derive(Debug, Default)]
@@ -174,18 +171,7 @@ impl Client {
 
     /// Returns the name of a topic that the client may read. An error does not disclose the name for an id.
     pub(super) fn fetched_name(&self, topic: &FetchTopic) -> Result<TopicName, Rejection> {
-        let id = match topic {
-            FetchTopic::Name(name) => return Ok(self.permitted_name("fetch", Operation::Read, name)?),
-            FetchTopic::Id(id) => *id,
-        };
-        let image = self.0.router.image();
-        let unknown =
-            || Subject::TopicId.with(ApiError::new(ErrorCode::UnknownTopic, format!("unknown topic id {id}")));
-        let name = &image.topic_by_id(id).filter(|topic| !topic.is_internal()).ok_or_else(unknown)?.name;
-        self.0
-            .check("fetch", &Access::topic(Operation::Read, name.as_str()))
-            .map_err(|error| ApiError::new(error.code, format!("no permission to read the topic with id {id}")))?;
-        Ok(name.clone())
+        self.permitted_name_of("fetch", Operation::Read, topic)
     }
 }
 

@@ -3,12 +3,12 @@
 
 use highwater_groups::consumer::GroupId;
 use highwater_metadata::Access;
-use highwater_types::{ErrorCode, LeaderEpoch, Operation, PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, LeaderEpoch, Operation, PartitionId, TopicId, TopicName, TopicPartition};
 
 use super::Client;
 use crate::local_replica::{EpochMismatch, LocalReplica};
 use crate::topics::check_name;
-use crate::{ApiError, ByTopic, PartitionResults, Rejection, Result, Subject};
+use crate::{ApiError, ByTopic, FetchTopic, PartitionResults, Rejection, Result, Subject};
 
 impl Client {
     /// Refuses a call that is only for nodes.
@@ -26,6 +26,26 @@ impl Client {
         let topic = check_name(topic)?;
         self.0.check(action, &Access::topic(operation, topic.as_str()))?;
         Ok(topic)
+    }
+
+    /// Does the same for a name or an id. An error does not disclose the name for an id.
+    pub(super) fn permitted_name_of(
+        &self,
+        action: &'static str,
+        operation: Operation,
+        topic: &FetchTopic,
+    ) -> Result<TopicName, Rejection> {
+        let id = match topic {
+            FetchTopic::Name(name) => return Ok(self.permitted_name(action, operation, name)?),
+            FetchTopic::Id(id) => *id,
+        };
+        let image = self.0.router.image();
+        let found = image.topic_by_id(id).filter(|topic| !topic.is_internal()).ok_or_else(|| unknown_topic_id(id))?;
+        let checked = self.0.check(action, &Access::topic(operation, found.name.as_str()));
+        checked.map_err(|error| {
+            ApiError::new(error.code, format!("no permission to {operation} the topic with id {id}"))
+        })?;
+        Ok(found.name.clone())
     }
 
     /// Returns the id of a partition.
@@ -112,6 +132,10 @@ pub(super) fn results_of<T, K>(
         (topic, partitions.into_iter().map(|(partition, at)| (partition, result(at))).collect())
     };
     located.into_iter().map(of_topic).collect()
+}
+
+pub(super) fn unknown_topic_id(id: TopicId) -> Rejection {
+    Subject::TopicId.with(ApiError::new(ErrorCode::UnknownTopic, format!("unknown topic id {id}")))
 }
 
 fn partition_id(partition: i32) -> Result<PartitionId> {

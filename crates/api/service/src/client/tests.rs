@@ -114,7 +114,7 @@ const RECORDS: [Row; 24] = rows! { id;
     publish(publish());
     publish_one(publish());
     append(Append {
-        topics: of_topic((0, Received::Batch(Bytes::new()))),
+        topics: vec![(FetchTopic::Id(id), vec![(0, Received::Batch(Bytes::new()))])],
         acks: Ok(v1::Acks::default()),
         transactional_id: None,
         adds_partitions: false,
@@ -147,7 +147,7 @@ const RECORDS: [Row; 24] = rows! { id;
     summary_with_delays(true);
 };
 
-const GROUPS: [Row; 28] = rows! { id;
+const GROUPS: [Row; 30] = rows! { id;
     find_group_coordinator(GROUP);
     join_group(JoinGroup { group: GROUP.to_owned(), ..JoinGroup::default() });
     sync_group(SyncGroup { group: GROUP.to_owned(), ..SyncGroup::default() });
@@ -175,7 +175,9 @@ const GROUPS: [Row; 28] = rows! { id;
     add_group_to_transaction("id", producer(), GROUP);
     end_transaction("id", producer(), true, false);
     end_transaction_in_partition(TOPIC, 0, producer(), false);
-    list_coordinated_transactions() sync;
+    list_coordinated_transactions(None);
+    add_partitions_for_broker("id", producer(), of_topic(0), true);
+    find_share_state("key");
 };
 
 const TOPICS: [Row; 21] = rows! { id;

@@ -4,10 +4,12 @@
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
+use highwater_runtime::blocking;
 use highwater_types::{ErrorCode, NodeId, Operation};
 
 use super::Client;
 use super::lookups::{group_id, of_group, of_transaction, results_of};
+use crate::groups::patterns;
 use crate::transactions::Producer;
 use crate::{ApiError, ByTopic, PartitionResults, Rejection, Result, Subject};
 
@@ -41,18 +43,49 @@ impl Client {
         producer: Producer,
         topics: ByTopic<i32>,
     ) -> BoxFuture<'a, PartitionResults<()>> {
-        const ACTION: &str = "add_partitions_to_transaction";
+        Box::pin(self.join_partitions(id, producer, topics, false))
+    }
+
+    /// Does the same for a broker that acts for the producer, or only tells it which partitions are added already.
+    pub fn add_partitions_for_broker<'a>(
+        &'a self,
+        id: &'a str,
+        producer: Producer,
+        topics: ByTopic<i32>,
+        only_verifies: bool,
+    ) -> BoxFuture<'a, Result<PartitionResults<()>>> {
         Box::pin(async move {
-            let located = self.permitted_partitions(ACTION, Operation::Write, topics);
-            let all = located.iter().flat_map(|(_, partitions)| partitions).map(|(_, at)| at.clone().ok()).collect();
-            let joined = match all {
-                Some(all) => match self.check_transactional_id(ACTION, id) {
-                    Ok(()) => self.0.add_to_transaction(id, producer, all).await.map_err(of_transaction),
-                    Err(error) => Err(of_transaction(error)),
-                },
-                None => Err(Subject::OtherPartition.with(ApiError::invalid("another partition was refused"))),
-            };
-            results_of(located, &mut |at| at.and_then(|_| joined.clone()))
+            self.0.check("add_partitions_for_broker", &Access::cluster(Operation::ClusterAction))?;
+            Ok(self.join_partitions(id, producer, topics, only_verifies).await)
+        })
+    }
+
+    async fn join_partitions(
+        &self,
+        id: &str,
+        producer: Producer,
+        topics: ByTopic<i32>,
+        only_verifies: bool,
+    ) -> PartitionResults<()> {
+        const ACTION: &str = "add_partitions_to_transaction";
+        let located = self.permitted_partitions(ACTION, Operation::Write, topics);
+        let all: Option<Vec<_>> =
+            located.iter().flat_map(|(_, partitions)| partitions).map(|(_, at)| at.clone().ok()).collect();
+        let join = async {
+            let all =
+                all.ok_or_else(|| Subject::OtherPartition.with(ApiError::invalid("another partition was refused")))?;
+            self.check_transactional_id(ACTION, id).map_err(of_transaction)?;
+            let added = if only_verifies { Vec::new() } else { all };
+            self.0.add_to_transaction(id, producer, added, !only_verifies).await.map_err(of_transaction)
+        };
+        let joined = join.await;
+        results_of(located, &mut |at| {
+            let at = at?;
+            if joined.clone()?.participants.binary_search(&at).is_err() {
+                let message = "the partition was not added to the transaction";
+                return Err(of_transaction(ApiError::new(ErrorCode::TransactionNotOpen, message)));
+            }
+            Ok(())
         })
     }
 
@@ -88,8 +121,18 @@ impl Client {
     }
 
     /// Returns the newest transaction of each id that this node coordinates and the client may see.
-    pub fn list_coordinated_transactions(&self) -> Vec<v1::Transaction> {
-        self.0.coordinated_transactions()
+    /// `pattern` is a regular expression that the whole id must match.
+    pub fn list_coordinated_transactions(
+        &self,
+        pattern: Option<String>,
+    ) -> BoxFuture<'_, Result<Vec<v1::Transaction>, Rejection>> {
+        Box::pin(async move {
+            let all = self.0.coordinated_transactions();
+            let Some(pattern) = pattern else { return Ok(all) };
+            let search = blocking(move || patterns::select(&pattern, all, |one| one.transactional_id.as_str()));
+            let found = search.await.map_err(|_| of_transaction(ApiError::shutting_down()))?;
+            found.map_err(|error| Subject::Pattern.with(error))
+        })
     }
 
     /// Ends the transaction that a producer has open in a partition that this node leads, on behalf of an operator. It is

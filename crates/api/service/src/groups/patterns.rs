@@ -61,6 +61,12 @@ impl Patterns {
 }
 
 fn search(pattern: &str, image: &MetadataImage) -> Result<Vec<Arc<Topic>>> {
+    let topics = image.topics().filter(|topic| !topic.is_internal()).map(Arc::clone);
+    select(pattern, topics, |topic| topic.name.as_str())
+}
+
+/// Returns the items whose whole name matches. This can take too long for a thread that serves requests.
+pub(crate) fn select<T>(pattern: &str, items: impl IntoIterator<Item = T>, name_of: fn(&T) -> &str) -> Result<Vec<T>> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(ApiError::invalid(format!(
             "the regular expression exceeds the limit of {PATTERN_BYTES_MAX} bytes"
@@ -70,14 +76,14 @@ fn search(pattern: &str, image: &MetadataImage) -> Result<Vec<Arc<Topic>>> {
         |reason: String| ApiError::invalid(format!("{pattern:?} is not a valid regular expression: {reason}"));
     let compiled = Pattern::compile(pattern, Matching::Whole).map_err(|error| invalid(error.to_string()))?;
     if compiled.has_look_around() {
-        return Err(invalid("subscriptions have no look-ahead and no look-behind".to_owned()));
+        return Err(invalid("look-ahead and look-behind are not supported".to_owned()));
     }
     let mut effort = Effort::default();
-    let mut topics = Vec::new();
-    for topic in image.topics().filter(|topic| !topic.is_internal()) {
-        if compiled.is_match_within(topic.name.as_str(), &mut effort).map_err(|error| invalid(error.to_string()))? {
-            topics.push(Arc::clone(topic));
+    let mut selected = Vec::new();
+    for item in items {
+        if compiled.is_match_within(name_of(&item), &mut effort).map_err(|error| invalid(error.to_string()))? {
+            selected.push(item);
         }
     }
-    Ok(topics)
+    Ok(selected)
 }

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use highwater_metadata::MetadataImage;
+use highwater_metadata::{MetadataImage, NodeState};
 use highwater_types::{LeaderEpoch, NodeId, NodeUuid, Term, Timestamp, TopicName, TopicPartition};
 
-use crate::Service;
+use crate::{Guest, Service};
 
 /// The leaders of partitions, with their epochs.
 pub type Leaders = HashMap<TopicPartition, (NodeId, LeaderEpoch)>;
@@ -19,6 +19,8 @@ pub struct DiskUsage {
     pub total_bytes: u64,
     /// Its free space, in bytes.
     pub free_bytes: u64,
+    /// True while the node is being decommissioned, and so takes no new replicas.
+    pub is_leaving: bool,
     /// The replicas of clients' topics.
     pub replicas: Vec<ReplicaUsage>,
 }
@@ -54,6 +56,16 @@ pub struct NodeView<'a> {
     pub rack: &'a str,
     /// Whether the controller has stopped hearing from it.
     pub is_fenced: bool,
+}
+
+impl Guest {
+    /// Returns whether a client that expects this cluster and node has reached another. A node that is starting cannot
+    /// tell, and returns false.
+    pub fn is_misrouted(&self, cluster: &str, node: i32) -> bool {
+        let Ok(service) = self.service() else { return false };
+        let view = ClusterView::of(&service);
+        view.id().is_some_and(|own| own != cluster || i32::try_from(view.own.get()) != Ok(node))
+    }
 }
 
 impl ClusterView {
@@ -121,7 +133,13 @@ pub(crate) fn disk_usage(service: &Service) -> DiskUsage {
         Some(ReplicaUsage { topic: topic.name.clone(), id, size_bytes: handle.size_bytes(), lag_records })
     });
     let gate = service.router.disk_gate();
-    DiskUsage { total_bytes: gate.total_bytes(), free_bytes: gate.free_bytes(), replicas: replicas.collect() }
+    let is_leaving = image.member(service.router.node()).is_some_and(|own| own.state == NodeState::Decommissioning);
+    DiskUsage {
+        total_bytes: gate.total_bytes(),
+        free_bytes: gate.free_bytes(),
+        is_leaving,
+        replicas: replicas.collect(),
+    }
 }
 
 /// The Raft group of the metadata, as its leader sees it.

@@ -21,7 +21,9 @@ use highwater_runtime::clock::Clock;
 use highwater_service::ApiError;
 use highwater_service::front::{Protocol, Resources, Throttling};
 use highwater_service::login::LoginOptions;
-use highwater_service::{Append, Budget, Client, Guest, Host, PendingBatch, Received, ServiceOptions, Sizes};
+use highwater_service::{
+    Append, Budget, Client, FetchTopic, Guest, Host, PendingBatch, Received, ServiceOptions, Sizes,
+};
 use highwater_types::batch::{BatchHeader, records};
 use highwater_types::partitioner::partition_of;
 use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName};
@@ -204,7 +206,10 @@ impl Front {
         let is_of_kafka = producer.is_some_and(|producer| producer.id.get() % 2 == 1);
         let request = Append {
             permit: self.budget.acquire(batch.len()).await.unwrap(),
-            topics: vec![(topic.to_string(), vec![(partition.cast_signed(), Received::Batch(batch))])],
+            topics: vec![(
+                FetchTopic::Name(topic.to_string()),
+                vec![(partition.cast_signed(), Received::Batch(batch))],
+            )],
             acks: Ok(Acks::Quorum),
             transactional_id: None,
             adds_partitions: false,

@@ -1,7 +1,7 @@
 //! The space of a queue follows its unfinished messages, which stay what they were.
 
 use highwater_proto::v1;
-use highwater_service::{Append, Budget, Client, Received};
+use highwater_service::{Append, Budget, Client, FetchTopic, Received};
 use highwater_tests::wait::until;
 use highwater_types::batch::{BatchBuilder, Compression};
 use serde_json::Value;
@@ -82,7 +82,7 @@ async fn write_delayed(admin: Client) -> i64 {
         builder.append(now, None, Some(number.to_string().as_bytes()), &[("delay", Some(delay.as_bytes()))]).unwrap();
     }
     let request = Append {
-        topics: vec![(QUEUE.into(), vec![(0, Received::Batch(builder.finish().unwrap()))])],
+        topics: vec![(FetchTopic::Name(QUEUE.into()), vec![(0, Received::Batch(builder.finish().unwrap()))])],
         acks: Ok(v1::Acks::default()),
         transactional_id: None,
         adds_partitions: false,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_broker::restore::RestoreOptions;
 use highwater_proto::v1;
 use highwater_runtime::admission::Holder;
-use highwater_service::{Append, Budget, Client, Producer, Received};
+use highwater_service::{Append, Budget, Client, FetchTopic, Producer, Received};
 use highwater_storage::disk::sim::SimDisk;
 use highwater_tests::wait::until;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ProducerStamp};
@@ -111,7 +111,7 @@ async fn write_in_transaction(admin: Client, id: &'static str, producer: Produce
     builder.set_producer(ProducerStamp { id: producer.id, epoch: producer.epoch, first_sequence: Sequence::new(0) });
     let request = Append {
         topics: vec![(
-            QUEUE.into(),
+            FetchTopic::Name(QUEUE.into()),
             vec![(0, Received::Batch(forged_from(&builder.finish().unwrap(), 21, &TRANSACTIONAL)))],
         )],
         acks: Ok(v1::Acks::default()),

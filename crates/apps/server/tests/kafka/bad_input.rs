@@ -11,7 +11,7 @@ use super::requests::produce_request;
 use crate::batches::batch;
 
 /// Returns a request header: key, version, correlation id, and no client id.
-fn head(key: i16, version: i16) -> Vec<u8> {
+pub(super) fn head(key: i16, version: i16) -> Vec<u8> {
     [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 9], &[0xff, 0xff]].concat()
 }
 
@@ -67,7 +67,7 @@ fn lengths_inside_a_request_are_held_against_what_came() {
 #[test]
 fn what_is_not_served_ends_the_connection() {
     with_client(|mut well| {
-        for (key, version) in [(999, 0), (-1, 0), (3, 99), (3, -1), (0, 2), (0, 13), (24, 0)] {
+        for (key, version) in [(999, 0), (-1, 0), (3, 99), (3, -1), (0, 2), (0, 14), (24, 0)] {
             assert!(well.another().ask(&head(key, version)).is_none(), "{key} v{version}");
         }
         is_well(&mut well);

@@ -12,7 +12,9 @@ const MIB: usize = 1 << 20;
 /// Produces a batch to each partition; returns the error codes.
 fn produce(client: &mut Client, version: i16, batches: &[Bytes]) -> Vec<i16> {
     let batches: Vec<_> = (0..).zip(batches.iter().cloned()).collect();
-    let answer = client.call(version, &produce_request("t", -1, &batches));
+    let mut request = produce_request("t", -1, &batches);
+    request.topic_data[0].topic_id = client.metadata(12, "t").topics[0].topic_id;
+    let answer = client.call(version, &request);
     answer.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect()
 }
 
@@ -24,7 +26,7 @@ async fn a_batch_that_is_too_large_is_refused_and_the_others_are_stored() {
         let run = |mut client: Client| {
             client.create("t", 4);
             let (small, large) = (batch(&[b"small"]), Bytes::from(vec![0; 45 * MIB]));
-            for version in [8, 9] {
+            for version in [8, 9, 13] {
                 let codes =
                     produce(&mut client, version, &[small.clone(), large.clone(), large.clone(), small.clone()]);
                 assert_eq!(codes, [0, 10, 10, 0], "version {version}");

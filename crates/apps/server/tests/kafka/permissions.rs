@@ -68,9 +68,9 @@ fn group() -> GroupId {
 fn ask(client: &mut Client, api: Api) -> Vec<i16> {
     let version = match api {
         // Later versions name topics by their ids.
-        Api::Fetch => 12,
+        Api::Produce | Api::Fetch => 12,
         Api::OffsetCommit | Api::OffsetFetch => 9,
-        _ => api.versions().1,
+        _ => super::versions::last_generated(api),
     };
     let mut call = Caller { client, version };
     match api {

@@ -2,7 +2,7 @@
 
 use highwater_kafka::api::Api;
 use highwater_types::batch::ValidBatch;
-use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::txn_offset_commit_request::{
@@ -24,8 +24,8 @@ use crate::users::{GROUP, TOPIC};
 /// An instance of the producer whose transactional id is the name of the group.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Producer {
-    id: ProducerId,
-    epoch: i16,
+    pub(super) id: ProducerId,
+    pub(super) epoch: i16,
 }
 
 fn id() -> TransactionalId {
@@ -45,6 +45,7 @@ impl Producer {
     pub(super) fn call(self, client: &mut Client, api: Api, version: i16) -> i16 {
         let group = GroupId(text(GROUP));
         match api {
+            Api::AddPartitionsToTxn if version >= 4 => self.add_as_broker(client, version, &[0], false)[0],
             Api::AddPartitionsToTxn => {
                 let topic = AddPartitionsToTxnTopic::default().with_name(name(TOPIC)).with_partitions(vec![0]);
                 let mut request = AddPartitionsToTxnRequest::default().with_v3_and_below_transactional_id(id());
@@ -76,6 +77,16 @@ impl Producer {
             }
             _ => client.call(version, &ListTransactionsRequest::default()).error_code,
         }
+    }
+
+    /// Returns the error code of each partition, or that of the whole request.
+    fn add_as_broker(self, client: &mut Client, version: i16, partitions: &[i32], only_verifies: bool) -> Vec<i16> {
+        let topic = AddPartitionsToTxnTopic::default().with_name(name(TOPIC)).with_partitions(partitions.to_vec());
+        let one = AddPartitionsToTxnTransaction::default().with_transactional_id(id()).with_topics(vec![topic]);
+        let one = one.with_producer_id(self.id).with_producer_epoch(self.epoch).with_verify_only(only_verifies);
+        let answer = client.call(version, &AddPartitionsToTxnRequest::default().with_transactions(vec![one]));
+        let Some(result) = answer.results_by_transaction.first() else { return vec![answer.error_code] };
+        result.topic_results[0].results_by_partition.iter().map(|partition| partition.partition_error_code).collect()
     }
 
     pub(super) fn end(self, client: &mut Client, version: i16, is_commit: bool) -> i16 {
@@ -238,4 +249,64 @@ async fn a_batch_is_a_duplicate_only_within_its_transaction_also_after_a_restart
         until_some("each batch is stored once", || (stable(client) == (12, vec![0, 8])).then_some(()));
     };
     node.again().await.client(recover).await;
+}
+
+#[test]
+fn a_verification_answers_for_each_partition_and_adds_none() {
+    with_client(|mut client| {
+        let client = &mut client;
+        client.create(TOPIC, 2);
+        let producer = Producer::start(client, 60_000);
+        assert_eq!(producer.add_as_broker(client, 5, &[1], true), [120]);
+        assert_eq!(producer.add_as_broker(client, 5, &[0], false), [0]);
+        assert_eq!(producer.add_as_broker(client, 5, &[0, 1], true), [0, 120]);
+        assert_eq!(producer.add_as_broker(client, 5, &[0, 7], true), [55, 3]);
+        assert_eq!(Producer { epoch: 9, ..producer }.add_as_broker(client, 5, &[0], true), [90]);
+    });
+}
+
+#[test]
+fn a_producer_that_aborts_what_its_coordinator_never_began_goes_on_with_a_new_epoch() {
+    with_client(|mut client| {
+        let client = &mut client;
+        client.create(TOPIC, 1);
+        let mut producer = Producer::start(client, 60_000);
+        assert_eq!(producer.end(client, 1, true), 48, "there is nothing to commit");
+        // The first abort follows the start of the producer, and the second one a commit.
+        for end in [2, 4] {
+            let code =
+                until_some("nothing is ending", || Some(producer.end(client, 1, false)).filter(|code| *code != 51));
+            assert_eq!(code, 59);
+            let init = InitProducerIdRequest::default().with_transactional_id(Some(id())).with_producer_id(producer.id);
+            let renewed = client.call(4, &init.with_producer_epoch(producer.epoch).with_transaction_timeout_ms(60_000));
+            assert_eq!(producer.call(client, Api::AddPartitionsToTxn, 0), 47, "the lost request may still arrive");
+            producer.epoch = renewed.producer_epoch;
+            assert_eq!(producer.call(client, Api::AddPartitionsToTxn, 0), 0);
+            assert_eq!([producer.produce(client, 10, 0), producer.end(client, 1, true)], [0, 0]);
+            until_some("it is committed", || (stable(client) == (end, vec![])).then_some(()));
+        }
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_third_failed_search_for_a_coordinator_closes_the_connection_so_that_librdkafka_searches_on() {
+    // The coordinators on the other nodes are not available to the clients of this listener.
+    let nodes = Fixture::three_each([&[("kafka.listeners", "own://127.0.0.1:0")], &[], &[]]).await;
+    let address = nodes[0].server.listeners_of("kafka")["own"];
+    let search = move |mut first: Client| {
+        first.create_replicated(TOPIC, 1, 3);
+        let mut client = Client::connect(address);
+        let mut codes = Vec::new();
+        until_some("the connection is closed", || {
+            client.send(2, 1, &FindCoordinatorRequest::default().with_key(text(&codes.len().to_string())));
+            if client.is_closed() {
+                return Some(());
+            }
+            codes.push(client.receive::<FindCoordinatorRequest>(2, 1).error_code);
+            None
+        });
+        codes.retain(|code| *code != 0);
+        assert_eq!(codes, [15, 15]);
+    };
+    nodes[0].client(search).await;
 }

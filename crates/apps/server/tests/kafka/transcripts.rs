@@ -28,8 +28,8 @@ fn the_first_question_of_a_client_is_answered() {
         ("0012 0000 00000002 0003 61696f", Some("00000002 0000")),
         // Version 3 of a client "a" "1".
         ("0012 0003 00000003 ffff 00 02 61 02 31 00", Some("00000003 0000")),
-        // An unsupported version is answered in version 0: error 35, one API, from 0 to 4.
-        ("0012 0063 00000004 ffff 00 02 61 02 31 00", Some("00000004 0023 00000001 0012 0000 0004")),
+        // An unsupported version is answered in version 0: error 35, one API, from 0 to 5.
+        ("0012 0063 00000004 ffff 00 02 61 02 31 00", Some("00000004 0023 00000001 0012 0000 0005")),
         // An invalid client name.
         ("0012 0003 00000005 ffff 00 01 02 31 00", Some("00000005 002a")),
     ];

@@ -1,4 +1,5 @@
-//! Calls every served version of every API, and decodes the answers with generated code.
+//! Calls every served version of every API, and decodes the answers with generated code. The module `versions`
+//! has those that the generated code lacks.
 
 use futures_util::future::{join, join_all};
 use highwater_kafka::api::Api;
@@ -152,7 +153,9 @@ fn ask_quotas(client: &mut Client, api: Api, version: i16) {
 fn ask_records(client: &mut Client, api: Api, version: i16, id: Uuid) {
     match api {
         Api::Produce => {
-            let answer = client.call(version, &produce_request("orders", -1, &[(1, batch(&[b"one"]))]));
+            let mut request = produce_request("orders", -1, &[(1, batch(&[b"one"]))]);
+            request.topic_data[0].topic_id = id;
+            let answer = client.call(version, &request);
             assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
         }
         Api::Fetch => {
@@ -248,7 +251,8 @@ async fn every_version_that_is_advertised_is_as_the_schemas_have_it() {
     let ask_all = |apis: Vec<Api>| {
         fixture.client(move |mut client| {
             for api in apis {
-                let (first, last) = api.versions();
+                let first = api.versions().0;
+                let last = super::versions::last_generated(api);
                 (first..=last).for_each(|version| ask(&mut client, api, version, id));
             }
         })

@@ -6,7 +6,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::call::Call;
 use crate::context::Context;
-use crate::error::code_of;
+use crate::error::{code_of, message_of};
 use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
@@ -26,6 +26,9 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     body.structs(results, |body, (group, deleted)| {
         body.text(&group);
         body.i16(code_of(&deleted));
+        if call.version >= 3 {
+            body.nullable_text(message_of(&deleted));
+        }
     });
     body.tags();
     Ok(body)

@@ -1,4 +1,4 @@
-//! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
+//! `FindCoordinator`: finds the node that coordinates a group, a transactional id, or a partition of a share group.
 
 use std::time::Duration;
 
@@ -8,27 +8,33 @@ use tokio::time::{Instant, sleep};
 use crate::call::Call;
 use crate::context::{Broker, Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
+use crate::fault::cluster_refusal;
 use crate::rejection::rejected;
 use crate::transactions;
+use crate::transactions::stalls::Stalls;
 use crate::wire::{Malformed, Reader, Writer};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
 
-/// The time that a request waits for the election of a coordinator. After three refusals, which take it a third of a
-/// second, librdkafka stops asking, and `send_offsets_to_transaction` never returns.
+/// The time that a request waits for the election of a coordinator.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(crate) async fn answer(mut call: Call, context: &Context, stalls: &mut Stalls) -> Result<Writer, Malformed> {
     let version = call.version;
     let (kind, keys) = read(&mut call.body, version)?;
     let mut results = Vec::with_capacity(keys.len());
     let deadline = context.client.clock().instant() + ELECTION_TIMEOUT;
     for key in keys {
         consume_budget().await;
-        let found = find(kind, &key, call.listener.as_deref(), deadline, context).await;
+        let found = find(kind, &key, &call, deadline, context).await;
         let found = found.map_err(|refusal| Refusal { code: refusal.code.in_find_coordinator(), ..refusal });
+        // librdkafka does not use the versions with several keys.
+        if kind == GROUP && version < 4 && code_of(&found) == KafkaCode::COORDINATOR_NOT_AVAILABLE.number() {
+            stalls.note_failed_search();
+        }
         results.push((key, found));
     }
     let mut body = call.writer();
@@ -62,29 +68,22 @@ fn read(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), Malformed>
     Ok((kind, keys))
 }
 
-async fn find(
-    kind: i8,
-    key: &str,
-    listener: Option<&str>,
-    deadline: Instant,
-    context: &Context,
-) -> Result<Broker, Refusal> {
+async fn find(kind: i8, key: &str, call: &Call, deadline: Instant, context: &Context) -> Result<Broker, Refusal> {
     let coordinator = loop {
         let coordinator = match kind {
             GROUP => context.client.find_group_coordinator(key).await.map_err(rejected)?,
             TRANSACTION => {
                 context.client.find_transaction_coordinator(key).await.map_err(transactions::refused(false))?
             }
-            _ => {
-                return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only groups and transactions have coordinators"));
-            }
+            SHARE if call.version >= 6 => context.client.find_share_state(key).await.map_err(cluster_refusal)?,
+            _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, format!("{kind} is not a type of coordinator"))),
         };
         if coordinator.is_some() || context.client.clock().instant() >= deadline {
             break coordinator;
         }
         sleep(ELECTION_CHECK_INTERVAL).await;
     };
-    let broker = |node| context.brokers(listener).into_iter().find(|broker| broker.node == node);
+    let broker = |node| context.brokers(call.listener.as_deref()).into_iter().find(|broker| broker.node == node);
     let none = || Refusal::new(KafkaCode::COORDINATOR_NOT_AVAILABLE, "there is no coordinator at the moment");
     coordinator.and_then(broker).ok_or_else(none)
 }

@@ -24,7 +24,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     if version >= 3 || is_transactional {
         body.i32(0);
     }
-    let knows_epochs = version >= 9;
+    let knows_epochs = if is_transactional { version >= 6 } else { version >= 9 };
     body.structs(results, |body, (topic, partitions)| {
         body.topic(&topic);
         body.structs(partitions, |body, (partition, committed)| {
@@ -46,7 +46,7 @@ fn read_in_transaction(body: &mut Reader, version: i16) -> Result<(GroupCommit, 
     let (id, group, producer) = (body.text()?, body.text()?, read_producer(body)?);
     let by = if version >= 3 { read_member(body, true)? } else { None };
     let within = Some(InTransaction { id, producer, adds_group: version >= 5 });
-    Ok((GroupCommit { group, by, retention_ms: None, within }, read_offsets(body, version >= 2, false)?))
+    Ok((GroupCommit { group, by, retention_ms: None, within }, read_offsets(body, version >= 2, version >= 6)?))
 }
 
 /// Without a generation the commit is not made as a member, whatever member id the request has.

@@ -14,12 +14,28 @@ use crate::rejection::rejected;
 use crate::repeated::distinct;
 use crate::wire::{Malformed, Reader, Writer};
 
+/// The states by which Kafka can filter. No transaction here has one of the last two.
+const STATES: [&str; 8] = [
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "Dead",
+    "PrepareEpochFence",
+];
+
 /// Lists the transactional ids that this node coordinates; tools ask every node.
-pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(crate) async fn list(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let (states, producers) = (call.body.array(Reader::text)?, call.body.array(Reader::i64)?);
     let age_ms_min = if call.version >= 1 { call.body.i64()? } else { -1 };
+    let pattern = if call.version >= 2 { call.body.nullable_text()? } else { None };
     call.body.tags()?;
-    let mut found = context.client.list_coordinated_transactions();
+    let pattern = pattern.filter(|pattern| !pattern.is_empty());
+    let listed = context.client.list_coordinated_transactions(pattern).await.map_err(rejected);
+    let code = code_of(&listed);
+    let mut found = listed.unwrap_or_default();
     let now_ms = context.client.clock().trusted().as_ms();
     found.retain(|one| {
         (states.is_empty() || states.contains(&one.state))
@@ -28,9 +44,9 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
     });
     let mut body = call.writer();
     body.i32(0);
-    body.i16(KafkaCode::NONE.number());
-    // The unknown states among those that were asked for.
-    body.empty_array();
+    body.i16(code);
+    let unknown: Vec<_> = states.iter().filter(|state| !STATES.contains(&state.as_str())).collect();
+    body.array(unknown, |body, state| body.text(state));
     body.structs(found, |body, one| {
         body.text(&one.transactional_id);
         body.i64(one.producer_id);
@@ -82,7 +98,13 @@ fn write(body: &mut Writer, transaction: v1::Transaction) {
 pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let markers = call.body.structs(|body| {
         let marker = (read_producer(body)?, body.bool()?, body.array(Reader::topic_partitions)?);
-        body.i32().map(|_coordinator_epoch| marker)
+        let _coordinator_epoch = body.i32()?;
+        if call.version >= 2 {
+            // It tells Kafka how to recognize the late marker of a coordinator. Here only operators send markers, and
+            // they must name the very epoch of the open transaction.
+            let _transaction_version = body.i8()?;
+        }
+        Ok(marker)
     })?;
     call.body.tags()?;
     let mut codes = Vec::new();

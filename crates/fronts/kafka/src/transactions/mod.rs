@@ -6,6 +6,7 @@
 
 pub(super) mod admin;
 pub(super) mod producer;
+pub(super) mod stalls;
 
 use highwater_service::{ApiError, Producer};
 use highwater_types::{ErrorCode, ProducerEpoch, ProducerId};

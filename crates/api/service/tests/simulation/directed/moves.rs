@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use highwater_metadata::{Assignment, Command, CreateTopic};
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
-use highwater_service::{Append, Received};
+use highwater_service::{Append, FetchTopic, Received};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::CrashMode;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS};
@@ -218,7 +218,7 @@ impl World {
             let batch = batch.finish().unwrap();
             let request = Append {
                 permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
-                topics: vec![(topic().to_string(), vec![(0, Received::Batch(batch))])],
+                topics: vec![(FetchTopic::Name(topic().to_string()), vec![(0, Received::Batch(batch))])],
                 acks: Ok(Acks::Quorum),
                 transactional_id: None,
                 adds_partitions: false,

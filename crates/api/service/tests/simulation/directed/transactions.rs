@@ -5,7 +5,7 @@ use highwater_broker::coordinator;
 use highwater_groups::transaction::Producer;
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
-use highwater_service::{Append, Received};
+use highwater_service::{Append, FetchTopic, Received};
 use highwater_storage::disk::sim::CrashMode;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ProducerStamp, ValidBatch};
 use highwater_types::{ErrorCode, Sequence, TopicName};
@@ -216,7 +216,7 @@ async fn write(node: Entrance, producer: Producer, sequence: i32, key: u64) -> O
     let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap().in_transaction(stamp).into_bytes();
     let request = Append {
         permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
-        topics: vec![(PLACE.0.to_owned(), vec![(0, Received::Batch(batch))])],
+        topics: vec![(FetchTopic::Name(PLACE.0.to_owned()), vec![(0, Received::Batch(batch))])],
         acks: Ok(Acks::Quorum),
         transactional_id: Some(ID.to_owned()),
         adds_partitions: false,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
-use highwater_service::{Append, Received};
+use highwater_service::{Append, FetchTopic, Received};
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS};
 use highwater_types::{ErrorCode, NodeId};
 use tokio::task::JoinHandle;
@@ -129,7 +129,7 @@ async fn store(node: Entrance) -> Option<()> {
     let batch = batch.finish().unwrap();
     let request = Append {
         permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
-        topics: vec![(PROBED.0.to_owned(), vec![(PROBED.1.cast_signed(), Received::Batch(batch))])],
+        topics: vec![(FetchTopic::Name(PROBED.0.to_owned()), vec![(PROBED.1.cast_signed(), Received::Batch(batch))])],
         acks: Ok(Acks::Quorum),
         transactional_id: None,
         adds_partitions: false,

@@ -220,7 +220,10 @@ impl Clients {
             let batch = batch.bytes().clone();
             let request = Append {
                 permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
-                topics: vec![(place.0.to_owned(), vec![(place.1.cast_signed(), Received::Batch(batch))])],
+                topics: vec![(
+                    FetchTopic::Name(place.0.to_owned()),
+                    vec![(place.1.cast_signed(), Received::Batch(batch))],
+                )],
                 acks: Ok(Acks::Quorum),
                 transactional_id: Some(id.to_owned()),
                 adds_partitions: may_add,
