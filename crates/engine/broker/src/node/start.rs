@@ -134,18 +134,17 @@ impl Node {
         let (clock, peers, tls) = (options.clock.clone(), base.peers.clone(), options.network.tls.clone());
         let replica = metadata.replica.clone();
         let table = watch::Sender::new(OpenPartitions::new());
-        let open = table.subscribe();
-        let replicas = LocalReplicas::new(replica.clone(), open.clone());
+        let replicas = LocalReplicas::new(replica.clone(), table.subscribe());
         let reassignment = ReassignmentExecutor::new(
             metadata.controller.clone(),
             replica.clone(),
-            open.clone(),
+            table.subscribe(),
             clock.clone(),
             gate.clone(),
             peers.clone(),
         );
         let shortage = metadata.controller.shortage();
-        let router = Router::new(identity.node, metadata.image.clone(), open, gate, shortage.clone());
+        let router = Router::new(identity.node, metadata.image.clone(), table.subscribe(), gate, shortage.clone());
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
