@@ -29,7 +29,7 @@ impl Transaction {
     pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget, state: MemoryState) -> Result<()> {
         if !state.allows(memory.held(), memory.total()) {
             let text = format!("the transaction takes no more messages, because {MEMORY_IS_SHORT}");
-            return Err(Refusal::new(RefusalKind::ResourceLimit, text).into());
+            return Err(Refusal::new(RefusalKind::ResourceLimit, text));
         }
         let bytes = outgoing.size();
         self.bytes += bytes;
