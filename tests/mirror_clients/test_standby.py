@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from jobs import KINDS, Sqs, Stream, send_for_a_reason
+from jobs import KINDS, Amqp, Sqs, Stream, send_for_a_reason
 from mirror import Mirror
 from nodes import until
 
@@ -82,6 +82,62 @@ def test_a_failover_with_busy_queues_loses_only_the_time_that_it_shows(start):
         assert {job for job, at in work.sent.items() if at < safe_at} - work.begun <= set(jobs), work.kind
 
 
+def catch_up(mirror):
+    """Wait until the standby has all that its source has now."""
+    began = time.monotonic()
+
+    def has_all():
+        passed_ms = (time.monotonic() - began) * 1_000
+        lag_ms = mirror.status()["lag_ms"]
+        return lag_ms is not None and lag_ms < passed_ms
+
+    until("the standby has caught up", has_all)
+
+
+def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the_repetition(start):
+    source, mirror = start(1), Mirror(start(1), "moved")
+    jobs = Amqp(source, "moved")
+    jobs.channel.queue_declare("failed", durable=True)
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed"}
+    jobs.channel.queue_declare(jobs.name, durable=True, arguments=route)
+    jobs.channel.basic_publish("", jobs.name, "job")
+    jobs.channel.tx_commit()
+    for queue in (Amqp(source, "waiting"), Sqs(source, "moved"), Stream(source, "moved")):
+        queue.declare()
+        queue.send("job")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    mirror.run("pause", "failed")
+    until("the pause has begun", lambda: mirror.topic("failed")["lag_ms"] > 2_000)
+    jobs.channel.basic_reject(until("the job", jobs.take)[1], requeue=False)
+    jobs.channel.tx_commit()
+    mirror.problem("waits for topic 'failed'")
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    channel = Amqp(mirror.nodes, "moved").channel
+    assert until("the job", lambda: channel.basic_get(jobs.name)[0] or channel.basic_get("failed")[0])
+    assert until("the other job", lambda: channel.basic_get("waiting-amqp")[0]).redelivered
+    stream, sqs = Stream(mirror.nodes, "moved"), Sqs(mirror.nodes, "moved")
+    until("the entry", stream.take)
+    assert stream.redis.xpending_range(stream.name, "g", "-", "+", 1)[0]["times_delivered"] == 2
+    sqs.send("new")
+    counts = {it["Body"]: it["Attributes"]["ApproximateReceiveCount"] for it in sqs.queue.take(2)}
+    assert counts == {"job": "2", "new": "1"}
+
+
+def test_a_deleted_queue_holds_up_no_promotion(start):
+    source, mirror = start(1), Mirror(start(1), "gone")
+    queue = Sqs(source, "gone")
+    queue.declare()
+    queue.send("job")
+    source.command(f"queue set {queue.name} --group sqs --keep-history 1d")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    queue.queue.delete_queue()
+    mirror.run("promote")
+    assert queue.name not in mirror.nodes.command("topic list")
+
+
 @pytest.fixture(scope="module")
 def standby(start):
     source, mirror = start(1), Mirror(start(1), "idle")
@@ -94,7 +150,7 @@ def standby(start):
     source.command("produce idle job")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
     until("all is copied", lambda: [it["partitions"][0]["copied"] for it in mirror.status()["topics"]] == [1] * 4)
-    until("the definitions are copied", lambda: mirror.status()["groups_age_ms"] is not None)
+    catch_up(mirror)
     return mirror
 
 
@@ -196,7 +252,7 @@ def test_a_source_that_is_restored_to_older_queues_is_reported_and_not_followed(
     source.start()
     queue.finish(until("the job", queue.take)[1])
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    until("the ack is copied", lambda: [it["due"] for it in mirror.nodes.rows("queue list")[0]] == [0])
+    catch_up(mirror)
     source.kill(1)
     shutil.rmtree(data)
     backup.rename(data)

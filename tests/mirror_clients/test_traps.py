@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 
+import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
@@ -100,15 +101,29 @@ def test_a_failover_tells_where_each_partition_of_a_split_transaction_ends(kafka
     ]
 
 
-def test_retention_that_overtakes_the_mirror_stops_only_that_topic(kafka, mirror, name):
+def test_a_backlog_beside_an_idle_partition_starves_no_other_topic(kafka, mirror, name):
+    kafka.create(f"{name}-busy", 2)
+    kafka.write(f"{name}-busy", ["x" * 20_000] * 500, kafka.producer(batch_size=1), partition=0)
+    kafka.create(name)
+    mirror.create(kafka.address, "--rate 64KiB")
+    for count in range(1, 4):
+        kafka.write(name, ["order"])
+        mirror.reach(count)
+    assert mirror.topic(f"{name}-busy")["partitions"][0]["copied"] < 500
+
+
+@pytest.mark.parametrize(("copied", "retention_ms"), [(3, -1), (0, 86_400_000)])
+def test_a_deletion_that_overtakes_the_mirror_stops_only_that_topic(kafka, mirror, name, copied, retention_ms):
     kafka.create(f"{name}-other")
-    begin(kafka, mirror)
+    begin(kafka, mirror, copied, retention_ms=retention_ms)
+    until("the source has answered", lambda: mirror.topic()["lag_records"] == 0)
     mirror.run("pause")
     until("the pause has begun", lambda: mirror.topic()["lag_ms"] > 1_000)
-    kafka.write(name, range(3, 9))
+    kafka.write(name, range(copied, 9))
     results(kafka.admin.delete_records([TopicPartition(name, 0, 6)]))
     mirror.run("resume")
-    assert "--accept-loss" in mirror.problem("the source has deleted the offsets 3 to 5")
+    assert "--accept-loss" in mirror.problem(f"the source has deleted the offsets {copied} to 5")
+    until("it is logged", lambda: any("stopped a topic" in it and name in it for it in mirror.nodes.log().splitlines()))
     kafka.write(f"{name}-other", ["goes on"])
     mirror.reach(1, topic=f"{name}-other")
     assert "not a complete copy" in mirror.run("promote", fails=True)

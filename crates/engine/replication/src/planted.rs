@@ -14,6 +14,8 @@ pub enum Bug {
     ResumedBeforeSync,
     /// The end of a partition is returned without a check that this replica still leads.
     StaleEnd,
+    /// A standby takes a message for finished before it has the copy that the source has made of it.
+    OutcomeBeforeItsRecords,
     /// A request whose connection broke counts as not carried out.
     LostAnswerIsRefusal,
     /// A node that cannot be dialed is not searched through other nodes.

@@ -7,6 +7,8 @@
 //! into a topic that is open already.
 
 mod fetching;
+mod identity;
+mod journal;
 mod partition;
 mod progress;
 mod queues;
@@ -24,10 +26,12 @@ use highwater_types::TopicPartition;
 use tokio::time::{Instant, sleep_until};
 
 use self::fetching::Lane;
+use self::journal::Journal;
 use self::partition::{Part, Step};
 pub(super) use self::progress::Progress;
+use super::cut::Cut;
 use super::uptime::Uptime;
-use super::{Board, Layout, SourceError, SourceResult};
+use super::{Board, Layout, SourceError, SourceResult, findings};
 use crate::{Service, locked};
 
 /// The interval at which leaderships and stages are checked.
@@ -59,6 +63,9 @@ struct Copier {
     /// This node's part of the limit on the rate, and the time until which it is used up.
     rate: u64,
     paced_until: Instant,
+    /// On a standby: what the held states of queues wait for, and when to look at it; `None` while that is being done.
+    cut: Option<(Instant, Cut)>,
+    journal: Journal,
 }
 
 pub(super) async fn run(service: Service, name: &str) {
@@ -76,6 +83,8 @@ pub(super) async fn run(service: Service, name: &str) {
         storing_bytes: 0,
         rate: 0,
         paced_until: tick_at,
+        cut: Some((tick_at, Cut::default())),
+        journal: Journal::default(),
     };
     loop {
         if copier.now() >= tick_at {
@@ -167,8 +176,11 @@ impl Copier {
             );
         }
         if self.mirror.is_standby {
-            self.poll_queues();
+            self.follow_queues();
         }
+        let problems = findings::of_node(&locked(&self.board), &image, &self.mirror, Uptime::now(&self.service.clock));
+        self.journal.note_states(&image, &self.mirror);
+        self.journal.note_problems(&self.mirror, problems);
     }
 
     /// Makes the parts those that this node leads now.
@@ -188,8 +200,12 @@ impl Copier {
                 own += u64::from(copy.stage.copies());
                 let mut part = before.remove(&id).filter(|part| part.term == led.term).unwrap_or_else(|| {
                     self.counter += 1;
-                    board.partitions.insert(id, Progress::new(led.term, self.mirror.is_standby));
-                    Part::new(handle, led.term, topic, self.counter, now)
+                    let part = Part::new(handle, led.term, topic, self.counter, now);
+                    let mut progress = Progress::new(led.term, self.mirror.is_standby);
+                    // The last leader may have skipped records.
+                    progress.lacks_saved_messages = self.mirror.is_standby && part.terms.is_freed_by_queues;
+                    board.partitions.insert(id, progress);
+                    part
                 });
                 part.update(topic);
                 self.parts.insert(id, part);

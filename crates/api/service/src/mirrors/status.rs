@@ -67,6 +67,8 @@ impl Service {
                 lag_ms: progress.and_then(|it| it.lag_ms(now)),
                 opens_at: end.map(|end| end.next.get()),
                 term: progress.map_or(0, |it| it.term.get()),
+                skips: progress.map_or(0, |it| it.skips),
+                lacks_saved_messages: progress.is_some_and(|it| it.lacks_saved_messages),
             }
         };
         let topic = |(topic, copy): (&std::sync::Arc<Topic>, &Mirrored)| {
@@ -79,17 +81,11 @@ impl Service {
                 ..Default::default()
             }
         };
-        let state = match mirror.phase {
-            Phase::Following => "copying",
-            Phase::Paused => "paused",
-            Phase::Promoting => "promoting",
-            Phase::Finished => "finished",
-        };
         let report = board.report.as_ref();
         v1::Mirror {
             name: mirror.name.clone(),
             addresses: mirror.config.addresses.clone(),
-            state: state.to_owned(),
+            state: state_of_mirror(mirror).to_owned(),
             standby: mirror.is_standby,
             rate: mirror.config.rate,
             topics: image.mirrored_topics(&mirror.name).map(topic).collect(),
@@ -100,6 +96,15 @@ impl Service {
             waits_for: report.map(|it| it.waits_for(image, mirror)).unwrap_or_default(),
             ..Default::default()
         }
+    }
+}
+
+pub(super) const fn state_of_mirror(mirror: &Mirror) -> &'static str {
+    match mirror.phase {
+        Phase::Following => "copying",
+        Phase::Paused => "paused",
+        Phase::Promoting => "promoting",
+        Phase::Finished => "finished",
     }
 }
 
@@ -151,7 +156,7 @@ fn add_totals(status: &mut v1::Mirror, mirror: &Mirror) {
         let copies = status.topics.iter().filter(|topic| topic.partitions.iter().any(|it| it.opens_at.is_none()));
         status.lag_records = sum(copies.clone().map(|topic| topic.lag_records));
         // A standby also loses the definitions and positions of that time.
-        let of_rest = status.groups_age_ms.filter(|_| mirror.is_standby).map(Some);
+        let of_rest = mirror.is_standby.then_some(status.groups_age_ms);
         status.lag_ms = max(copies.map(|topic| topic.lag_ms).chain(of_rest));
     }
 }

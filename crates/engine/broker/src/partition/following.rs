@@ -36,9 +36,32 @@ impl PartitionHandle {
     /// # Errors
     /// When an entry was not committed in this term. The queues are then between both states.
     pub async fn follow_queues(&self, term: Term, source: QueuesImage, source_end: Offset) -> Result<(), DeleteError> {
-        let (ours, log_end) = (self.queues.image(), *self.reader.committed.borrow());
+        let log_end = *self.reader.committed.borrow();
+        self.follow(term, source_end, move |ours| ours.changes_toward(&source, log_end)).await
+    }
+
+    /// Takes only the new queues of such a source and the records that are saved from its log, and finishes no message.
+    ///
+    /// # Errors
+    /// When an entry was not committed in this term.
+    pub async fn follow_saved_messages(
+        &self,
+        term: Term,
+        source: QueuesImage,
+        source_end: Offset,
+    ) -> Result<(), DeleteError> {
+        self.follow(term, source_end, move |ours| ours.saved_messages_of(&source)).await
+    }
+
+    async fn follow(
+        &self,
+        term: Term,
+        source_end: Offset,
+        changes_of: impl FnOnce(&QueuesImage) -> Vec<QueueRecord> + Send + 'static,
+    ) -> Result<(), DeleteError> {
+        let ours = self.queues.image();
         let changes = move || {
-            let changes = ours.changes_toward(&source, log_end);
+            let changes = changes_of(&ours);
             let following = Change::Following { source_end: ours.source_end().max(Some(source_end)) };
             let is_needed = !changes.is_empty() || ours.source_end().is_none();
             payloads(is_needed.then(|| QueueRecord::of_partition(following)).into_iter().chain(changes))
@@ -46,14 +69,22 @@ impl PartitionHandle {
         self.commit_all(term, blocking(changes).await.map_err(|_| DeleteError::Stopped)?).await
     }
 
-    /// Lets clients work on the queues, without the messages whose records were not copied.
+    /// Lets clients work on the queues, without the messages whose records were not copied. Those before
+    /// `delivered_below` are delivered as repetitions.
     ///
     /// # Errors
     /// When an entry was not committed in this term. The queues may then still follow.
-    pub async fn release_queues(&self, term: Term, lost: OffsetRange) -> Result<(), DeleteError> {
-        let (queues, released) =
-            (self.queues.image(), QueueRecord::of_partition(Change::Following { source_end: None }));
-        self.commit_all(term, payloads(restored::endings(&queues, lost).chain([released]))).await
+    pub async fn release_queues(
+        &self,
+        term: Term,
+        lost: OffsetRange,
+        delivered_below: Option<Offset>,
+    ) -> Result<(), DeleteError> {
+        let queues = self.queues.image();
+        let mut records = delivered_below.map(|end| queues.note_deliveries(end)).unwrap_or_default();
+        records.extend(restored::endings(&queues, lost));
+        records.push(QueueRecord::of_partition(Change::Following { source_end: None }));
+        self.commit_all(term, payloads(records.into_iter())).await
     }
 
     async fn commit_all(&self, term: Term, payloads: Vec<Bytes>) -> Result<(), DeleteError> {

@@ -24,7 +24,7 @@ use super::activity::Activity;
 use super::error::QueueError;
 use super::handover::HandoverRequest;
 use super::headers::ScannedGroup;
-use super::retained::scan_retained;
+use super::retained::{scan_holes, scan_retained};
 use super::scan::{Purpose, Scanned, scan};
 use crate::clock::{Clock, Times};
 use crate::decisions::{Batch, Decider, DecisionTask, Limits, Refusable, Refusal, ReplySender, SharedImage, TaskClock};
@@ -338,7 +338,8 @@ impl Decider for QueueGroups {
                 let (topic, reads_uncommitted) = (Arc::clone(&self.topic), queue.config().reads_uncommitted());
                 let name = ScannedGroup { topic, group: name.clone(), ttl_ms, ttl_from, reads_uncommitted };
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
-                state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
+                let in_holes = scan_holes(queue, &name, wanted, log_start);
+                state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained, in_holes)));
             }
             group.count_memory();
             group.inspect(queue, &context, now, &self.reader);

@@ -57,6 +57,17 @@ pub(super) fn scan_retained(queue: &Queue, name: &ScannedGroup, wanted: OffsetRa
     scan
 }
 
+/// Scans the retained copies in a range of the log that a failover has taken over. The source may have freed their records
+/// before they were copied. The range of the result reaches up to the next such copy.
+pub(super) fn scan_holes(queue: &Queue, name: &ScannedGroup, wanted: OffsetRange, log_start: Offset) -> Option<Scan> {
+    if !(log_start..queue.delivered_below()).contains(&wanted.start) {
+        return None;
+    }
+    let next = queue.retained_in(OffsetRange::new(wanted.end, Offset::MAX)).next();
+    let range = OffsetRange::new(wanted.start, next.map_or(Offset::MAX, |(offset, _)| offset));
+    Some(scan_retained(queue, name, range, Offset::MAX))
+}
+
 /// Returns the unfinished messages that need the log before `below`, or none if they are many, and the size of the copies
 /// that the queue has.
 fn few_open(queue: &Queue, below: Offset) -> (Vec<Offset>, usize) {

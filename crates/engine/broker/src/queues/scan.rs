@@ -46,6 +46,7 @@ pub(super) async fn scan(
     name: ScannedGroup,
     (purpose, wanted): (Purpose, OffsetRange),
     retained: Option<Scan>,
+    in_holes: Option<Scan>,
 ) -> (GroupId, Purpose, Scanned) {
     let group = name.group.clone();
     let scanned = match (retained, purpose) {
@@ -54,6 +55,7 @@ pub(super) async fn scan(
         (None, _) => read(&reader, name, purpose, wanted).await,
     };
     let scanned = match scanned {
+        Ok(Scanned::Read(scan)) => Scanned::Read(with_copies(scan, in_holes)),
         Ok(scanned) => scanned,
         Err(RecordsError::Read(ReadError::OffsetOutOfRange { valid, .. })) if valid.start > wanted.start => {
             Scanned::Trimmed(valid.start, reader.deleted_below.cause_of(valid.start))
@@ -67,6 +69,17 @@ pub(super) async fn scan(
         }
     };
     (group, purpose, scanned)
+}
+
+/// Adds the messages that only retained copies have, which would otherwise count as absent.
+fn with_copies(mut scan: Scan, copies: Option<Scan>) -> Scan {
+    let Some(copies) = copies else { return scan };
+    let range = scan.range.intersection(copies.range);
+    scan.messages.extend(copies.messages);
+    scan.messages.retain(|message| range.contains(message.offset));
+    scan.messages.sort_by_key(|message| message.offset);
+    scan.messages.dedup_by_key(|message| message.offset);
+    Scan { range, ..scan }
 }
 
 async fn read(

@@ -222,7 +222,8 @@ pub struct Lease {
     pub offset: Offset,
     /// The token that the worker presents to settle the message.
     pub token: AckToken,
-    /// The number of this attempt within the current budget, from 1.
+    /// The number of this attempt within the current budget, from 1. It is at least 2 if the cluster from which this one
+    /// has taken over may have delivered the message.
     pub attempt: u32,
     /// How often workers have released or requeued the message under this leader since its last failed attempt.
     pub releases: u8,

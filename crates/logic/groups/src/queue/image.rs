@@ -73,6 +73,8 @@ pub struct Queue {
     /// By their first offsets.
     delays: BTreeMap<Offset, DelayedSpan>,
     mark: Mark,
+    /// The cluster from which this one has taken over may have delivered the messages before this offset.
+    delivered_below: Offset,
 }
 
 impl Queue {

@@ -1,5 +1,6 @@
 //! Fetches from each broker of the source, one request at a time, and stores what comes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::partition::{Step, store};
-use super::{Copier, Key, TICK};
+use super::{Copier, Key, Progress, TICK};
 use crate::mirrors::link::Link;
 use crate::mirrors::translate::{Cursor, Rules, Stop, Translated, translate};
 use crate::mirrors::uptime::Uptime;
@@ -105,34 +106,65 @@ impl Copier {
         self.lanes.values().filter_map(due).min()
     }
 
-    fn start_fetch(&mut self, address: String) {
-        let (now, time, mut wanted) = (self.now(), self.service.clock.now(), Vec::new());
+    /// Takes the idle partitions of a broker, in the order in which it is to serve them. Topics take turns, and so do the
+    /// partitions of each.
+    fn take_wanted(&mut self, address: &str) -> Vec<Wanted> {
+        let time = self.service.clock.now();
+        let board = crate::locked(&self.board);
+        let mut turns = BTreeMap::new();
+        let mut wanted = Vec::new();
         for (id, part) in self.parts.iter_mut().filter(|(_, part)| part.stage.copies()) {
-            if let Some((_, place)) = part.route.as_ref().filter(|(leader, _)| *leader == address)
-                && let Step::Idle(cursor) = &mut part.step
-            {
-                let (cursor, key) = (std::mem::take(&mut **cursor), (*id, part.number));
-                let is_excused = part.topic.mirrored.as_ref().is_some_and(|copy| time < copy.skips_until);
-                let may_skip = part.terms.may_skip || is_excused || cursor.next == Offset::ZERO;
-                let rules = Rules { skips_unusable: is_excused, ..part.terms.rules };
-                wanted.push((part.served, Wanted { key, place: place.clone(), cursor, rules, may_skip }));
-                part.step = Step::Fetching;
-            }
+            let Some((_, place)) = part.route.as_ref().filter(|(leader, _)| leader == address) else { continue };
+            let turn = turns.entry(id.topic).or_insert(0);
+            *turn = part.served.max(*turn);
+            let Step::Idle(cursor) = &mut part.step else { continue };
+            let cursor = std::mem::take(&mut **cursor);
+            let is_excused = part.topic.mirrored.as_ref().is_some_and(|copy| time < copy.skips_until);
+            // A copy begins wherever its source does when it is first read.
+            let is_new =
+                cursor.next == Offset::ZERO && board.partitions.get(id).is_none_or(|it| it.source_end.is_none());
+            let may_skip = part.terms.may_skip || is_excused || is_new;
+            let rules = Rules { skips_unusable: is_excused, ..part.terms.rules };
+            wanted
+                .push((part.served, Wanted { key: (*id, part.number), place: place.clone(), cursor, rules, may_skip }));
+            part.step = Step::Fetching;
         }
+        wanted.sort_by_cached_key(|(served, it)| (turns.get(&it.key.0.topic).copied(), it.key.0.topic, *served));
+        wanted.into_iter().map(|it| it.1).collect()
+    }
+
+    /// Sends the partitions that have got records to the end of the line. The last of several keeps its place, because it
+    /// has got only what the others have left.
+    fn end_turns(&mut self, results: &[(Key, Result<Brought, Setback>)]) {
+        let served =
+            results.iter().filter(|(_, result)| result.as_ref().is_ok_and(|it| !it.translated.batches.is_empty()));
+        let whole_turns = served.clone().count().saturating_sub(1).max(1);
+        for (key, _) in served.take(whole_turns) {
+            self.counter += 1;
+            let turn = self.counter;
+            self.part(*key).into_iter().for_each(|part| part.served = turn);
+        }
+    }
+
+    fn start_fetch(&mut self, address: String) {
+        let now = self.now();
+        let wanted = self.take_wanted(&address);
         let Some(lane) = self.lanes.get_mut(&address) else { return };
         if wanted.is_empty() {
             lane.not_before = now + if lane.storing > 0 { GATHER_PAUSE } else { TICK };
             return;
         }
         lane.is_fetching = true;
-        wanted.sort_by_key(|(served, _)| *served);
         let of_rate = usize::try_from(self.rate / 4).unwrap_or(usize::MAX).clamp(1, FETCH_BYTES_MAX);
         let bytes = if self.rate == 0 { FETCH_BYTES_MAX } else { of_rate };
         let limits = FetchLimits { bytes, wait: if lane.storing > 0 { GATHER_PAUSE } else { FETCH_WAIT } };
-        let (link, wanted) = (self.service.mirrors.link(&self.mirror), wanted.into_iter().map(|it| it.1).collect());
+        let link = self.service.mirrors.link(&self.mirror);
+        // Behind a slow link, an answer is older than its arrival.
+        let at = Uptime::now(&self.service.clock);
         let fetched = fetch(self.service.clone(), link, address.clone(), wanted, limits);
-        self.start(fetched, move |copier, (bytes, at, results)| {
+        self.start(fetched, move |copier, (bytes, results)| {
             copier.pace(&address, bytes);
+            copier.end_turns(&results);
             results.into_iter().for_each(|(key, result)| copier.take(&address, key, at, result));
         });
     }
@@ -176,9 +208,12 @@ impl Copier {
 
     fn start_store(&mut self, address: String, key: Key, fetched_at: Uptime, brought: Brought) {
         let Brought { at, translated: Translated { batches, cursor, has_removed }, log_start, source_end } = brought;
-        let may_lack_tombstones = has_removed && at > Offset::ZERO && self.is_too_late_for_tombstones(key, fetched_at);
-        let (is_standby, served) = (self.mirror.is_standby, self.counter + 1);
+        let now = Uptime::now(&self.service.clock);
+        let date = self.service.clock.now();
+        let may_lack_tombstones = has_removed && at > Offset::ZERO && self.is_too_late_for_tombstones(key, now);
+        let is_standby = self.mirror.is_standby;
         let Some(part) = self.part(key) else { return };
+        part.identity.note_fetch(fetched_at, now);
         // The queues of a standby must have their copies of old messages first, so its start follows with them.
         let follows_start = part.terms.follows_start && !is_standby;
         let start = follows_start.then(|| new_start(&part.handle, log_start.min(cursor.next))).flatten();
@@ -194,12 +229,23 @@ impl Copier {
         if is_empty && start.is_none() {
             return finish(self);
         }
-        (part.step, part.served) = (Step::Busy, served);
+        let proof = match part.proof(log_start, date) {
+            Ok(proof) => proof,
+            Err(stop) => return self.stop(key, stop),
+        };
+        part.step = Step::Busy;
+        if is_standby && has_removed && part.terms.is_freed_by_queues {
+            self.note(key.0, Progress::note_skip);
+        }
+        let proof = proof.map(|proof| (proof, self.service.mirrors.link(&self.mirror)));
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
-        (self.counter, self.storing_bytes) = (served, self.storing_bytes + bytes);
+        self.storing_bytes += bytes;
         self.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing += 1);
         let (service, name) = (self.service.clone(), self.mirror.name.clone());
         let stored = async move {
+            if let Some((proof, link)) = proof {
+                Box::pin(proof.check(&link, &handle, date)).await?;
+            }
             if may_lack_tombstones {
                 service.change_mirror(&name, MirrorCommand::NoteMissedTombstones { topic: key.0.topic }).await?;
             }
@@ -213,7 +259,10 @@ impl Copier {
             copier.storing_bytes -= bytes;
             copier.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing -= 1);
             match result {
-                Ok(()) => finish(copier),
+                Ok(()) => {
+                    copier.part(key).into_iter().for_each(|part| part.identity.confirm());
+                    finish(copier);
+                }
                 Err(error) => copier.set_back(key, error),
             }
         });
@@ -245,17 +294,17 @@ fn new_start(copy: &PartitionHandle, of_source: Offset) -> Option<Offset> {
     (start > present).then_some(start)
 }
 
-/// Fetches and checks batches. Returns their size, the time of the answer, and the result of each partition.
+/// Fetches and checks batches. Returns their size, and the result of each partition.
 async fn fetch(
     service: Service,
     link: Arc<Link>,
     address: String,
     wanted: Vec<Wanted>,
     limits: FetchLimits,
-) -> (usize, Uptime, Vec<(Key, Result<Brought, Setback>)>) {
+) -> (usize, Vec<(Key, Result<Brought, Setback>)>) {
     let (keys, from): (Vec<_>, Vec<_>) = wanted.iter().map(|it| (it.key, (it.place.clone(), it.cursor.from))).unzip();
     let answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await;
-    let (mut answers, now) = (answer.unwrap_or_else(|error| vec![Err(error); keys.len()]), Uptime::now(&service.clock));
+    let mut answers = answer.unwrap_or_else(|error| vec![Err(error); keys.len()]);
     let date = service.clock.now();
     answers.resize(keys.len(), Err(SourceError::lacking()));
     // A source that has lost exactly the last record of the copy accepts its offset.
@@ -295,7 +344,7 @@ async fn fetch(
             blocking(convert).await.unwrap_or_else(|_| keys.iter().map(|_| interrupted()).collect())
         }
     };
-    (bytes, now, keys.into_iter().zip(results).collect())
+    (bytes, keys.into_iter().zip(results).collect())
 }
 
 /// Decides about a cursor that lay outside the partition of the source; `None` if it no longer does.
@@ -307,7 +356,8 @@ fn move_into_range(
     let next = cursor.next;
     let reason = if next > end {
         format!(
-            "the source ends at offset {end}, and the copy at {next}; the source has lost records, as after an unclean election"
+            "the source ends at offset {end}, and the copy at {next}; the source has lost records, as after an unclean election, \
+             or has created the topic again"
         )
     } else if next < start && !may_skip {
         format!("the source has deleted the offsets {next} to {} before they were copied", start.saturating_sub(1))

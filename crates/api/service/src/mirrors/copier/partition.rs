@@ -11,6 +11,8 @@ use highwater_types::{Offset, OffsetRange, Term, TopicPartition};
 use tokio::time::Instant;
 
 use super::Copier;
+use super::identity::Identity;
+use super::queues::Held;
 use crate::mirrors::translate::{Cursor, Rules};
 use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{Place, SourceResult, Trouble};
@@ -28,14 +30,16 @@ pub(super) struct Part {
     pub(super) retry_at: Instant,
     /// The address of its leader at the source.
     pub(super) route: Option<(String, Place)>,
-    /// When it last got records. Those that have waited longest are fetched first.
+    /// When it last had its turn. Those that have waited longest are fetched first.
     pub(super) served: u64,
+    pub(super) identity: Identity,
     /// On a standby: true while the queues are being changed, the revision that they have, and when to ask again.
     pub(super) is_adopting: bool,
     pub(super) revision: Option<u64>,
     pub(super) queues_due: Instant,
     /// When they last changed at the source, or had a lease there.
     pub(super) queues_changed_at: Instant,
+    pub(super) held: Option<Held>,
 }
 
 pub(super) enum Step {
@@ -57,6 +61,8 @@ pub(super) struct Terms {
     pub(super) rules: Rules,
     /// True if the source deletes only records that its clients have finished, so that a copy need not have them.
     pub(super) may_skip: bool,
+    /// True if the source frees the records of messages that have left its queues, perhaps for other ones.
+    pub(super) is_freed_by_queues: bool,
     /// False if the copy has a retention of its own.
     pub(super) follows_start: bool,
     /// For how long the source keeps tombstones, if it compacts.
@@ -76,10 +82,12 @@ impl Part {
             retry_at: now,
             route: None,
             served: 0,
+            identity: Identity::default(),
             is_adopting: false,
             revision: None,
             queues_due: now,
             queues_changed_at: now,
+            held: None,
         }
     }
 
@@ -92,6 +100,9 @@ impl Part {
         if stage.copies() && !self.stage.copies() && matches!(self.step, Step::Idle(_)) {
             (self.step, self.route) = (Step::Unprepared, None);
         }
+        if !stage.copies() {
+            self.held = None;
+        }
         self.stage = stage;
     }
 }
@@ -101,6 +112,11 @@ impl Terms {
         let source = topic.mirrored.as_ref().map(|copy| copy.source_settings()).unwrap_or_default();
         let retention =
             |settings: &highwater_metadata::TopicSettings| (settings.retention_ms(), settings.retention_bytes());
+        // Stream processors delete what they have read from the topics through which they regroup records.
+        let is_purged = topic.name.as_str().ends_with("-repartition");
+        let policy = topic.mirrored.as_ref().and_then(|copy| copy.settings.get("cleanup.policy"));
+        let is_only_compacted = policy.is_some_and(|policy| !policy.contains("delete"));
+        let is_unlimited = retention(&source) == (None, None);
         Self {
             rules: Rules {
                 source_removes: source.is_compacted() || source.frees_records(),
@@ -108,7 +124,8 @@ impl Terms {
                 is_stream: source.stream_name().is_some(),
                 skips_unusable: false,
             },
-            may_skip: source.frees_records() || retention(&source) == (None, None),
+            may_skip: source.frees_records() || (is_unlimited && (is_purged || is_only_compacted)),
+            is_freed_by_queues: source.frees_records() && source.stream_name().is_none(),
             follows_start: retention(&source) == retention(&topic.settings),
             tombstone_ms: source.compaction().map(|policy| policy.tombstone_ms),
         }
@@ -132,24 +149,18 @@ impl Copier {
         }
         part.step = Step::Busy;
         let (is_standby, is_compacted) = (self.mirror.is_standby, part.topic.settings.is_compacted());
-        let is_promoting = part.stage == Stage::Promoting;
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
                 handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
             }
-            let end = settled_end(&handle)?;
-            let last = handle.shift(end, -1, is_compacted).await.map_err(ApiError::from)?;
-            let record = if last < end { handle.committed_record(last).await.map_err(ApiError::from)? } else { None };
-            Ok(Cursor::at(end, record))
+            cursor_at_end(&handle, is_compacted).await
         };
         self.start_on(key, prepared, move |copier, cursor: SourceResult<Cursor>| match cursor {
             Ok(cursor) if copier.part(key).is_some() => {
                 // Until the source answers, the last record is all that tells how current the copy is.
                 let past = |date| Uptime::of_past(date, &copier.service.clock);
                 let records_at = cursor.check.as_ref().and_then(|last| past(last.timestamp)).or(past(created_at));
-                // A promotion must not take that for a reading of the queues.
-                let queues_at = records_at.filter(|_| !is_promoting);
-                copier.note(id, |progress| progress.begin(cursor.next, records_at, queues_at));
+                copier.note(id, |progress| progress.begin(cursor.next, records_at));
                 copier.part(key).into_iter().for_each(|part| part.step = Step::Idle(Box::new(cursor.clone())));
             }
             Ok(_) => {}
@@ -162,7 +173,9 @@ impl Copier {
         let Some(part) = self.parts.get_mut(&id) else { return };
         self.counter += 1;
         (part.step, part.number) = (Step::Busy, self.counter);
-        let (key, closed) = ((id, part.number), close(self.service.clone(), part.handle.clone(), part.term));
+        let key = (id, part.number);
+        let is_failover = part.topic.mirrored.as_ref().is_some_and(|copy| copy.is_failed_over);
+        let closed = close(self.service.clone(), part.handle.clone(), part.term, is_failover);
         self.start_on(key, closed, move |copier, end| match (end, copier.part(key)) {
             (Ok(end), Some(part)) => {
                 part.step = Step::Closed;
@@ -174,6 +187,14 @@ impl Copier {
             (Err(error), _) => copier.set_back(key, error),
         });
     }
+}
+
+/// Returns the cursor that compares the last record of a copy with the source, and then continues it.
+pub(super) async fn cursor_at_end(handle: &PartitionHandle, is_compacted: bool) -> SourceResult<Cursor> {
+    let end = settled_end(handle)?;
+    let last = handle.shift(end, -1, is_compacted).await.map_err(ApiError::from)?;
+    let record = if last < end { handle.committed_record(last).await.map_err(ApiError::from)? } else { None };
+    Ok(Cursor::at(end, record))
 }
 
 /// Returns the gap with which a log ends, if it does. A mirror itself writes one only when it opens the topic.
@@ -189,7 +210,7 @@ fn settled_end(handle: &PartitionHandle) -> SourceResult<Offset> {
 }
 
 /// Can be repeated by the next leader, with the same result.
-async fn close(service: Service, handle: PartitionHandle, term: Term) -> SourceResult<CopyEnd> {
+async fn close(service: Service, handle: PartitionHandle, term: Term, is_failover: bool) -> SourceResult<CopyEnd> {
     // A deposed leader would tell an old end.
     handle.resolve(Position::End).await.map_err(ApiError::from)?;
     let mut next = settled_end(&handle)?;
@@ -203,7 +224,9 @@ async fn close(service: Service, handle: PartitionHandle, term: Term) -> SourceR
     }
     let copied = last_gap(&handle, next).map_or(next, |gap| gap.start);
     if source_end.is_some() {
-        handle.release_queues(term, OffsetRange::new(copied, next)).await.map_err(ApiError::from)?;
+        // A source that was not waited for may have delivered any of the messages.
+        let delivered_below = is_failover.then_some(next);
+        handle.release_queues(term, OffsetRange::new(copied, next), delivered_below).await.map_err(ApiError::from)?;
     }
     Ok(CopyEnd { copied, next })
 }

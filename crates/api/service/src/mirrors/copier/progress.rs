@@ -23,6 +23,12 @@ pub(in crate::mirrors) struct Progress {
     pub(in crate::mirrors) trouble: Option<(Uptime, SourceError)>,
     /// The same for a standby's queues, which can fail while the records are copied.
     queues_trouble: Option<(Uptime, SourceError)>,
+    /// The same for the records for which those wait.
+    cut_trouble: Option<(Uptime, SourceError)>,
+    /// On a standby: how often this leader has passed records that the queues of the source had freed.
+    pub(in crate::mirrors) skips: u64,
+    /// True until the unfinished ones among them are here, which the source has saved in the state of its queues.
+    pub(in crate::mirrors) lacks_saved_messages: bool,
     pub(in crate::mirrors) end: Option<CopyEnd>,
 }
 
@@ -31,10 +37,11 @@ impl Progress {
         Self { term, is_standby, ..Self::default() }
     }
 
-    /// Notes where the copy continues. The times are estimates, of which only a leader's first ones count.
-    pub(super) fn begin(&mut self, copied: Offset, records_at: Option<Uptime>, queues_at: Option<Uptime>) {
+    /// Notes where the copy continues. The time is an estimate, of which only a leader's first one counts. Nothing tells
+    /// the age of a standby's queues, so its lag is unknown until they are copied again.
+    pub(super) fn begin(&mut self, copied: Offset, records_at: Option<Uptime>) {
         if self.copied.replace(copied).is_none() {
-            (self.records_at, self.queues_at) = (records_at, self.queues_at.or(queues_at));
+            self.records_at = records_at;
         }
     }
 
@@ -44,16 +51,25 @@ impl Progress {
     }
 
     pub(super) fn fail(&mut self, now: Uptime, error: SourceError) {
-        self.trouble = Some((self.trouble.as_ref().map_or(now, |(since, _)| *since), error));
+        note(&mut self.trouble, now, Some(error));
     }
 
     pub(super) fn note_queues(&mut self, now: Uptime, failure: Option<SourceError>) {
-        let since = self.queues_trouble.as_ref().map_or(now, |(since, _)| *since);
-        self.queues_trouble = failure.map(|error| (since, error));
+        note(&mut self.queues_trouble, now, failure);
+    }
+
+    pub(super) fn note_cut(&mut self, now: Uptime, failure: Option<SourceError>) {
+        note(&mut self.cut_trouble, now, failure);
+    }
+
+    pub(super) fn note_skip(&mut self) {
+        self.skips += 1;
+        self.lacks_saved_messages = true;
     }
 
     pub(in crate::mirrors) fn troubles(&self) -> impl Iterator<Item = &(Uptime, SourceError)> {
-        self.trouble.iter().chain(self.queues_trouble.iter().filter(|_| self.end.is_none()))
+        let of_queues = self.end.is_none().then(|| self.queues_trouble.iter().chain(&self.cut_trouble));
+        self.trouble.iter().chain(of_queues.into_iter().flatten())
     }
 
     /// Notes that the copy has reached an offset, and that the source had an end at some time.
@@ -66,6 +82,11 @@ impl Progress {
         self.records_at = self.records_at.max(if copied >= source_end { Some(at) } else { reached });
         self.aim = self.aim.or((copied < source_end).then_some((source_end, at)));
     }
+}
+
+fn note(trouble: &mut Option<(Uptime, SourceError)>, now: Uptime, failure: Option<SourceError>) {
+    let since = trouble.as_ref().map_or(now, |(since, _)| *since);
+    *trouble = failure.map(|error| (since, error));
 }
 
 #[cfg(test)]
@@ -85,7 +106,7 @@ mod tests {
         for lag_ms in [None, Some(5_000)] {
             let at = Uptime::of_past(NOW.plus_ms(1_000), &clock);
             assert_eq!(at.map(|at| Uptime::now(&clock).ms_since(at)), lag_ms);
-            progress.begin(Offset::ZERO, at, at);
+            progress.begin(Offset::ZERO, at);
             assert_eq!(progress.lag_ms(Uptime::now(&clock)), None, "not even once that date has passed");
             clock.advance(Duration::from_secs(6));
         }

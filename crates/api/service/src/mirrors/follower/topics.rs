@@ -1,10 +1,15 @@
 //! Follows the topics of a source, and the definitions of a standby.
 
-use highwater_metadata::mirror::{MirrorCommand, Mirrored};
-use highwater_metadata::{Command, MetadataImage, MetadataRecord};
+use std::collections::BTreeSet;
+
+use highwater_metadata::mirror::{DELETED_AT_SOURCE, MirrorCommand, Mirrored, Stage};
+use highwater_metadata::{Command, MetadataImage, MetadataRecord, Topic};
+use highwater_routing::topology::Change;
 use highwater_runtime::blocking;
+use highwater_types::TopicId;
 
 use super::Follower;
+use crate::mirrors::cut::Cut;
 use crate::mirrors::survey::{Survey, omission};
 use crate::mirrors::{SourceResult, Trouble, standby};
 use crate::{ApiError, Service};
@@ -13,6 +18,43 @@ use crate::{ApiError, Service};
 const ABSENCES_MIN: u32 = 3;
 /// The most definitions in one command.
 const DEFINED_MAX: usize = 1_000;
+
+/// The queues that the source of a standby has deleted. Their messages may have been moved to other queues first.
+#[derive(Default)]
+pub(super) struct Discards {
+    queues: BTreeSet<TopicId>,
+    /// Those that are deleted here next, and what they wait for.
+    next: Option<(Vec<TopicId>, Cut)>,
+}
+
+/// Returns whether a topic exists for a queue or a stream, which programs create and delete as they run.
+fn is_queue(image: &MetadataImage, topic: &Topic) -> bool {
+    let is_declared = image.topology().queue_of_topic(topic.id).is_some_and(|queue| !queue.is_adopted());
+    is_declared || image.owning_group(topic.id).is_some() || topic.settings.frees_records()
+}
+
+impl Discards {
+    /// Returns whether a change would delete the definition of such a queue before its messages. A new queue with its name
+    /// does not wait.
+    fn puts_off(&self, image: &MetadataImage, change: &MetadataRecord, all: &[MetadataRecord]) -> bool {
+        let topic = match change {
+            MetadataRecord::SqsQueueDeleted { name } => image.sqs_queue(name.as_str()).map(|queue| queue.topic),
+            MetadataRecord::Topology(Change::QueueDeleted(id)) => {
+                let Some(old) = image.topology().queue_by_id(*id) else { return false };
+                let replaces = |record: &MetadataRecord| match record {
+                    MetadataRecord::Topology(Change::QueueDeclared(new)) => {
+                        new.vhost == old.vhost && new.name == old.name
+                    }
+                    MetadataRecord::Topology(Change::VhostDeleted(name)) => *name == old.vhost,
+                    _ => false,
+                };
+                if all.iter().any(replaces) { None } else { old.topic() }
+            }
+            _ => None,
+        };
+        topic.is_some_and(|topic| self.queues.contains(&topic))
+    }
+}
 
 impl Follower {
     pub(super) async fn follow_topics(&mut self, service: &Service, survey: &Survey<'_>) -> SourceResult<()> {
@@ -23,7 +65,9 @@ impl Follower {
         {
             self.source = Some(newer);
         }
+        self.find_deleted_queues(survey);
         let gone = self.find_missing(service, survey).await;
+        let gone = gone.and(Box::pin(self.discard(service, survey)).await);
         let (topics, mut omissions) = survey.topics(&mut self.settings, service.audit.topic()).await?;
         let mut result = gone;
         for topic in topics {
@@ -44,34 +88,72 @@ impl Follower {
         result.and(self.define(service, survey).await)
     }
 
-    /// Stops the topics that the source has deleted. The queues of a standby are deleted here too.
+    fn find_deleted_queues(&mut self, Survey { mirror, image, .. }: &Survey<'_>) {
+        let Some(source) = &self.source else { return };
+        let discards = self.discards.get_or_insert_default();
+        let known = std::mem::take(&mut discards.queues);
+        for (topic, copy) in image.mirrored_topics(&mirror.name).filter(|(_, copy)| !copy.stage.is_final()) {
+            let is_gone = copy.source_id.is_some_and(|id| source.topic_by_id(id).is_none());
+            if is_gone && (known.contains(&topic.id) || is_queue(image, topic)) {
+                discards.queues.insert(topic.id);
+            }
+        }
+    }
+
+    /// Deletes those queues here, once the messages that have left them are copied.
+    async fn discard(&mut self, service: &Service, survey: &Survey<'_>) -> SourceResult<()> {
+        let Survey { mirror, image, .. } = *survey;
+        let Some(discards) = &mut self.discards else { return Ok(()) };
+        let deleted: Vec<_> = discards.queues.iter().filter_map(|id| image.topic_by_id(*id)).collect();
+        let is_confirmed = |topic: &Topic| self.absences.get(&topic.name).is_some_and(|count| *count >= ABSENCES_MIN);
+        let confirmed: Vec<_> = deleted.iter().filter(|topic| is_confirmed(topic)).map(|topic| topic.id).collect();
+        if confirmed.is_empty() {
+            discards.next = None;
+            return Ok(());
+        }
+        let (due, cut) = discards.next.get_or_insert((confirmed.clone(), Cut::before_deleting()));
+        if !cut.is_reached(service, mirror).await? {
+            return Ok(());
+        }
+        for topic in deleted {
+            if due.contains(&topic.id) && confirmed.contains(&topic.id) {
+                service.change_mirror(&mirror.name, MirrorCommand::Discard { topic: topic.id }).await?;
+                tracing::info!(mirror = %mirror.name, topic = %topic.name, "deleted a queue that the source has deleted");
+            }
+        }
+        discards.next = None;
+        Ok(())
+    }
+
+    /// Stops the topics that the source has deleted, except the queues of a standby.
     async fn find_missing(&mut self, service: &Service, survey: &Survey<'_>) -> SourceResult<()> {
         let Survey { mirror, image, layout, link, .. } = *survey;
         let mut absences = std::mem::take(&mut self.absences);
-        for (topic, copy) in image.mirrored_topics(&mirror.name).filter(|(_, copy)| copy.stage.copies()) {
+        for (topic, copy) in image.mirrored_topics(&mirror.name).filter(|(_, copy)| copy.stage != Stage::Paused) {
             let name = topic.name.as_str();
             let reason = match layout.topics.get(name) {
-                None => "the source has deleted it",
+                None => DELETED_AT_SOURCE,
                 Some(Ok(found)) if copy.source_id.zip(found.id).is_some_and(|(ours, theirs)| ours != theirs) => {
                     "the source has deleted it, and has another topic of that name"
+                }
+                // No topic ever loses a partition.
+                Some(Ok(found)) if (1..topic.partitions.len()).contains(&found.leaders.len()) && found.id.is_none() => {
+                    "the source has deleted it, and has another topic of that name with fewer partitions"
                 }
                 Some(_) => continue,
             };
             let count = absences.remove(&topic.name).unwrap_or(0) + 1;
             self.absences.insert(topic.name.clone(), count);
-            if count < ABSENCES_MIN {
+            let is_discarded =
+                self.discards.as_ref().is_some_and(|it| it.queues.contains(&topic.id) || is_queue(image, topic));
+            if count < ABSENCES_MIN || !copy.stage.copies() || is_discarded {
                 continue;
             }
             // A list also lacks what the login may no longer see. The leaders of that topic report it.
             if let Some(Err(_)) = link.layout(Some(vec![name.to_owned()])).await?.0.topics.get(name) {
                 continue;
             }
-            let is_gone = |source: &MetadataImage| copy.source_id.is_some_and(|id| source.topic_by_id(id).is_none());
-            // Programs create and delete queues and streams as they run.
-            let command = match topic.settings.frees_records() && self.source.as_ref().is_some_and(is_gone) {
-                true => MirrorCommand::Discard { topic: topic.id },
-                false => MirrorCommand::Fail { topic: topic.id, reason: reason.to_owned(), is_skippable: false },
-            };
+            let command = MirrorCommand::Fail { topic: topic.id, reason: reason.to_owned(), is_skippable: false };
             service.change_mirror(&mirror.name, command).await?;
         }
         Ok(())
@@ -85,7 +167,11 @@ impl Follower {
             return Ok(());
         }
         let changes = blocking(move || mirror.definition_changes(&image, &source)).await;
-        let changes = changes.map_err(|_| Trouble::Local.with("the node is stopping"))?;
+        let mut changes = changes.map_err(|_| Trouble::Local.with("the node is stopping"))?;
+        if let Some(discards) = self.discards.as_ref().filter(|it| !it.queues.is_empty()) {
+            let image = service.router.image();
+            changes = changes.iter().filter(|it| !discards.puts_off(&image, it, &changes)).cloned().collect();
+        }
         let adds_user = changes.iter().any(|record| matches!(record, MetadataRecord::UserSet(_)));
         if adds_user && service.router.image().node_secret().is_empty() {
             let secret = crate::login::new_node_secret();

@@ -41,6 +41,28 @@ impl QueuesImage {
         records
     }
 
+    /// Returns the records that add the queues of the source and the messages which they have saved, and finish none.
+    pub fn saved_messages_of(&self, source: &Self) -> Vec<QueueRecord> {
+        let none = Queue::default();
+        let mut records = Vec::new();
+        for (group, theirs) in source.queues() {
+            let ours = self.queue(group);
+            let created = ours.is_none().then_some(Change::Configured { config: theirs.config, start: Offset::ZERO });
+            let changes = created.into_iter().chain(theirs.retained_beyond(ours.unwrap_or(&none)));
+            records.extend(changes.map(|change| QueueRecord { group: group.clone(), change }));
+        }
+        records
+    }
+
+    /// Returns the records which note that the source may have delivered the messages before an offset.
+    pub fn note_deliveries(&self, delivered_below: Offset) -> Vec<QueueRecord> {
+        let record = |(group, queue): (&GroupId, &Queue)| {
+            let outline = Box::new(Queue { delivered_below, ..queue.outline() });
+            QueueRecord { group: group.clone(), change: Change::Adopted { outline } }
+        };
+        self.queues().map(record).collect()
+    }
+
     fn erasure_toward(&self, source: &Self, log_end: Offset) -> Option<Change> {
         let (ours, theirs) = (&self.erased, &source.erased);
         let copied = OffsetRange::new(ours.below().min(log_end), log_end);
@@ -57,6 +79,17 @@ impl QueuesImage {
 }
 
 impl Queue {
+    /// Returns the end of the messages that a failover has taken over from another cluster.
+    pub const fn delivered_below(&self) -> Offset {
+        self.delivered_below
+    }
+
+    /// Returns the number that the first delivery of a message shows. A delivery that the source may have made is shown to
+    /// the worker, but uses up no attempt.
+    pub(in crate::queue) fn first_delivery(&self, offset: Offset) -> u32 {
+        if offset < self.delivered_below { 2 } else { 1 }
+    }
+
     /// Returns the queue without the parts that can be large, and without leases.
     fn outline(&self) -> Self {
         Self {
@@ -86,9 +119,13 @@ impl Queue {
             .chain(changed.map(|(offset, entry)| (*offset, Some(entry.clone()))))
             .collect();
         changes.extend(entries.chunks(ENTRIES_MAX).map(|entries| Change::EntriesAdopted { entries: entries.to_vec() }));
-        let retained = self.retained.iter().filter(|(offset, _)| !ours.retained.contains_key(offset));
-        changes.extend(retained.map(|(offset, record)| Change::Retained { offset: *offset, record: record.clone() }));
+        changes.extend(self.retained_beyond(ours));
         changes
+    }
+
+    fn retained_beyond(&self, ours: &Self) -> Vec<Change> {
+        let retained = self.retained.iter().filter(|(offset, _)| !ours.retained.contains_key(offset));
+        retained.map(|(offset, record)| Change::Retained { offset: *offset, record: record.clone() }).collect()
     }
 
     pub(super) fn adopt(&mut self, outline: &Self) {
@@ -137,6 +174,23 @@ mod tests {
             11 => Change::Retained { offset, record: Bytes::from_static(b"record") },
             _ => Change::Deleted,
         }
+    }
+
+    #[test]
+    fn saved_messages_come_without_outcomes_and_stay_repetitions_after_a_failover() {
+        let group = GroupId::new("a").unwrap();
+        let [acked, saved, end] = [0, 5, 9].map(|number| Offset::new(number).unwrap());
+        let mut source = QueuesImage::default();
+        for change in [change(0, 0), change(2, acked.get()), change(11, saved.get())] {
+            source.replay(&QueueRecord { group: group.clone(), change });
+        }
+        let mut standby = QueuesImage::default();
+        standby.saved_messages_of(&source).iter().for_each(|record| standby.replay(record));
+        standby.note_deliveries(end).iter().for_each(|record| standby.replay(record));
+        let restarted = QueuesImage::from_bytes(&standby.to_bytes()).unwrap();
+        let queue = restarted.queue(&group).unwrap();
+        assert!(queue.retained(saved).is_some() && !queue.is_done(acked));
+        assert_eq!([saved, end].map(|offset| queue.first_delivery(offset)), [2, 1]);
     }
 
     proptest! {

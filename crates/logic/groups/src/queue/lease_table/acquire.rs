@@ -189,7 +189,7 @@ impl LeaseTable {
             Lease {
                 offset,
                 token: AckToken { offset, nonce: self.nonce, serial },
-                attempt,
+                attempt: attempt.max(view.queue.first_delivery(offset)),
                 releases,
                 is_inherited: self.handed.delivered.range_of(offset).is_some(),
                 is_replayed: view.queue.entry(offset).is_some_and(|entry| entry.is_replayed),

@@ -67,7 +67,8 @@ impl LeaseTable {
             if matches!(state, Some(State::Leased { serial: current, .. }) if current == serial) {
                 self.lease_for_ever(offset, Some(to), now);
             }
-            self.assignments.insert(id, Message { offset, assignee: Some(to.clone()), delivered_at, deliveries: 1 });
+            let deliveries = step.view.queue.first_delivery(offset).into();
+            self.assignments.insert(id, Message { offset, assignee: Some(to.clone()), delivered_at, deliveries });
         }
         if self.assignments.messages.len() > self.slots.leased() + limits::ASSIGNED_WITHOUT_LEASE_MAX {
             self.forget_without_lease(Offset::MAX, limits::ASSIGNED_WITHOUT_LEASE_MAX / 2, &Erased::default());
