@@ -214,6 +214,12 @@ fn a_standby_keeps_the_ends_of_jobs_through_faults() {
     run_seeds(THREE, mirror::failed_over::<true>, 2);
 }
 
+#[test]
+fn a_standby_behind_a_slow_link_loses_no_old_job() {
+    run_seeds(ONE, mirror::moves::failed_over, 2);
+    run_seeds(THREE, mirror::moves::failed_over, 2);
+}
+
 /// Returns how many of a schedule's seeds to run: all in CI, and otherwise one of every four.
 fn share_of(count: u64) -> u64 {
     if number("HIGHWATER_THOROUGH") == Some(1) { count } else { count.div_ceil(4) }

@@ -1,6 +1,7 @@
 //! Runs with a mirror of a model of Kafka, with faults on both sides.
 
 mod jobs;
+pub mod moves;
 mod source;
 
 use std::rc::Rc;
@@ -12,7 +13,7 @@ use highwater_proto::v1;
 use highwater_types::Offset;
 use tokio::time::sleep;
 
-use self::source::{ADDRESSES, GROUP, Source, TOPIC};
+use self::source::{ADDRESSES, GROUP, Moment, Source, TOPIC};
 use crate::host::{Entrance, Host};
 use crate::power_loss::produce;
 use crate::transactions::STUCK_MS;
@@ -68,12 +69,12 @@ pub fn promoted_without_a_coordinator<const IS_SHOWN: bool>(world: &mut World) {
 pub fn failed_over<const IS_STANDBY: bool>(world: &mut World) {
     let Some(mut run) = Run::begin(world, IS_STANDBY) else { return };
     run.disturb(FAULTS_MS / 2);
-    let Some(promised) = run.promised_jobs() else { return };
+    let Some(promised) = run.promised() else { return };
     run.steer(v1::MirrorAction::FailOver);
     run.advance(FAULTS_MS / 2, &|_| false);
     run.heal();
     if run.compare().is_some() && IS_STANDBY {
-        run.compare_jobs(promised);
+        run.compare_jobs(promised.finished);
     }
 }
 
@@ -172,15 +173,17 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns for each partition how many jobs had ended at the time up to which the status says that everything is copied.
-    fn promised_jobs(&mut self) -> Option<[usize; 2]> {
+    /// Returns how far the source was at the time up to which the status says that everything is copied.
+    fn promised(&mut self) -> Option<Moment> {
         let source = self.source.clone();
         self.call(move |node| {
             let (source, asked_at) = (source.clone(), source.state().steps.len());
             async move {
                 let lags = partitions(node).await?.iter().map(|it| it.lag_ms).collect::<Option<Vec<_>>>()?;
                 let steps_ago = usize::try_from(lags.into_iter().max()? / STEP_MS + 1).ok()?;
-                Some(asked_at.checked_sub(steps_ago + 1).map_or([0; 2], |step| source.state().steps[step]))
+                Some(
+                    asked_at.checked_sub(steps_ago + 1).map_or_else(Moment::default, |step| source.state().steps[step]),
+                )
             }
         })
     }

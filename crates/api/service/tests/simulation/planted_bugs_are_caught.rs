@@ -88,6 +88,12 @@ fn logs_that_are_opened_before_a_restored_cluster_is_formed() {
 }
 
 #[test]
+fn a_standby_that_finishes_a_job_before_it_has_the_dead_letter() {
+    let run = |seed, plan| run_life(seed, plan, mirror::moves::failed_over);
+    caught_in(run, Bug::Broker(InBroker::OutcomeBeforeItsRecords), ONE, &["old_jobs_survive_a_failover"]);
+}
+
+#[test]
 fn a_panic_that_stops_only_its_partition() {
     caught(Bug::Broker(InBroker::Panic(Site::Apply, "topic")), WITHOUT_GROUPS, &["nothing_panics"]);
 }

@@ -69,8 +69,16 @@ impl Jobs {
         self.image.replay_entry(LogIndex::new(self.revision), &[QueueRecord { group: group(), change }]);
     }
 
+    pub fn queue(&self) -> &Queue {
+        self.image.queue(&group()).unwrap()
+    }
+
+    pub fn retry(&mut self, offset: Offset) {
+        self.apply(Change::Rescheduled { offset, deliver_at: Timestamp::from_ms(START_MS) });
+    }
+
     pub fn finish(&mut self, offset: Offset, dies: bool) {
-        if outcome(self.image.queue(&group()).unwrap(), offset).is_none() {
+        if outcome(self.queue(), offset).is_none() {
             let (cause, at) = (DeathCause::Rejected, Timestamp::from_ms(START_MS));
             self.finished.push((offset, dies));
             self.apply(match dies {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_service::mirrors::{
-    Bound, Broker, Dialer, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceLogin, SourceResult,
-    SourceSetting, TopicLayout, Trouble,
+    Bound, Broker, Dialer, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceGroup, SourceLogin,
+    SourceMember, SourceResult, SourceSetting, TopicLayout, Trouble,
 };
 use highwater_tests::Dice;
 use highwater_types::batch::{
@@ -15,7 +15,7 @@ use highwater_types::batch::{
 };
 use highwater_types::{AccessRule, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
 
-use super::jobs::Jobs;
+use super::jobs::{Jobs, outcome};
 use crate::host::START_MS;
 
 pub const TOPIC: &str = "orders";
@@ -40,13 +40,26 @@ pub struct Log {
     pub jobs: Jobs,
 }
 
+/// The number of finished jobs, and the end, of each partition at some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Moment {
+    pub finished: [usize; 2],
+    pub ends: [Offset; 2],
+}
+
 #[derive(Debug)]
 pub struct State {
     pub logs: [Log; 2],
     /// The share of calls that fail, or whose answers are late.
     pub fault_percent: u64,
-    /// The numbers of finished jobs before each step.
-    pub steps: Vec<[usize; 2]>,
+    /// The moment before each step.
+    pub steps: Vec<Moment>,
+    /// Whether jobs are retried, and moved to the queue of the other partition.
+    pub moves_jobs: bool,
+    /// The time that records need to cross the link.
+    pub fetch_ms: u64,
+    /// From then on no answer arrives.
+    pub is_lost: bool,
     /// While this is false, no broker lists the group or has its positions.
     pub has_coordinator: bool,
     /// Whether the login may describe `__consumer_offsets`.
@@ -69,9 +82,29 @@ impl Log {
     }
 
     fn write(&mut self, dice: &mut Dice, is_transactional: bool) {
-        let (mut builder, mut records) = (BatchBuilder::new(Compression::None), Vec::new());
-        for delta in 0..dice.between(1..=3) {
-            let key = dice.roll();
+        let keys: Vec<_> = (0..dice.between(1..=3)).map(|_| dice.roll()).collect();
+        self.write_keys(&keys, is_transactional);
+    }
+
+    /// Retries a job, or moves it as a dead letter is, or by an ack that decides a transaction.
+    fn move_job(&mut self, target: &mut Self, dice: &mut Dice) {
+        let open = dice.choose(&self.committed).filter(|(offset, _)| outcome(self.jobs.queue(), *offset).is_none());
+        let Some((offset, key)) = open.copied() else { return };
+        if dice.percent(30) {
+            return self.jobs.retry(offset);
+        }
+        let is_transactional = dice.percent(30);
+        target.write_keys(&[key], is_transactional);
+        self.jobs.finish(offset, false);
+        if is_transactional {
+            target.end_transaction(true);
+        }
+    }
+
+    fn write_keys(&mut self, keys: &[u64], is_transactional: bool) {
+        let mut builder = BatchBuilder::new(Compression::None);
+        let mut records = Vec::new();
+        for (delta, key) in (0..).zip(keys.iter().copied()) {
             builder.append(Timestamp::from_ms(START_MS), Some(&key.to_be_bytes()), None, NO_HEADERS).unwrap();
             records.push((self.end.saturating_add(delta), key));
         }
@@ -119,6 +152,9 @@ impl Source {
             logs: Default::default(),
             fault_percent: 0,
             steps: Vec::new(),
+            moves_jobs: false,
+            fetch_ms: 0,
+            is_lost: false,
             has_coordinator: true,
             shows_coordinators: true,
             dice,
@@ -131,9 +167,14 @@ impl Source {
 
     /// Lets the programs of the source, or its controller, do one thing.
     pub fn step(&self) {
-        let State { logs, dice, steps, .. } = &mut *self.state();
-        steps.push(logs.each_ref().map(|log| log.jobs.finished.len()));
-        let log = &mut logs[dice.index(2)];
+        let State { logs, dice, steps, moves_jobs, .. } = &mut *self.state();
+        let finished = logs.each_ref().map(|log| log.jobs.finished.len());
+        steps.push(Moment { finished, ends: logs.each_ref().map(|log| log.end) });
+        let index = dice.index(2);
+        let [log, other] = logs.get_disjoint_mut([index, 1 - index]).unwrap();
+        if *moves_jobs && dice.percent(80) {
+            return log.move_job(other, dice);
+        }
         if !log.committed.is_empty() && dice.percent(50) {
             log.jobs.finish(dice.pick(&log.committed).0, dice.percent(20));
         }
@@ -144,7 +185,8 @@ impl Source {
                 log.end = log.end.saturating_add(dice.between(1..=5));
                 log.write(dice, false);
             }
-            2..8 => log.position = log.last_stable(),
+            2 => log.position = Offset::ZERO,
+            3..8 => log.position = log.last_stable(),
             8..16 => log.end_transaction(dice.percent(60)),
             kind => log.write(dice, kind % 2 == 0),
         }
@@ -161,12 +203,24 @@ impl Dialer for Source {
 impl Connection {
     /// Answers from the present state. The answer takes some time, or is lost.
     fn answer<T: Send + 'static>(&self, answer: impl FnOnce(&mut State) -> T) -> SourceCall<'_, T> {
+        self.answer_after(Duration::ZERO, answer)
+    }
+
+    fn answer_after<T: Send + 'static>(
+        &self,
+        transfer: Duration,
+        answer: impl FnOnce(&mut State) -> T,
+    ) -> SourceCall<'_, T> {
         let state = &mut *self.0.state();
         let (answer, is_faulty) = (answer(state), state.dice.percent(state.fault_percent));
         let (delay, is_lost) = (state.dice.millis(1, if is_faulty { 1_500 } else { 10 }), state.dice.percent(50));
         Box::pin(async move {
-            tokio::time::sleep(if is_faulty && is_lost { Duration::ZERO } else { delay }).await;
-            if is_faulty && is_lost { Err(Trouble::Unreachable.with("the connection is reset")) } else { Ok(answer) }
+            tokio::time::sleep(if is_faulty && is_lost { Duration::ZERO } else { delay + transfer }).await;
+            if (is_faulty && is_lost) || self.0.state().is_lost {
+                Err(Trouble::Unreachable.with("the connection is reset"))
+            } else {
+                Ok(answer)
+            }
         })
     }
 
@@ -209,7 +263,8 @@ impl Broker for Connection {
         from: &'a [(Place, Offset)],
         _: FetchLimits,
     ) -> SourceCall<'a, Vec<SourceResult<Fetched>>> {
-        self.answer(|state| {
+        let transfer = Duration::from_millis(self.0.state().fetch_ms);
+        self.answer_after(transfer, |state| {
             if state.dice.percent(state.fault_percent) {
                 return vec![Err(Trouble::Throttled.with("the login has exceeded its quota")); from.len()];
             }
@@ -226,16 +281,26 @@ impl Broker for Connection {
         self.answer(|_| vec![Ok(Vec::new()); topics.len()])
     }
 
-    fn groups(&mut self) -> SourceCall<'_, Vec<String>> {
-        self.answer(|state| Vec::from_iter(self.coordinates(state).then(|| GROUP.to_owned())))
+    fn groups(&mut self) -> SourceCall<'_, Vec<SourceGroup>> {
+        let group = SourceGroup { name: GROUP.to_owned(), is_share: false, has_members: None };
+        self.answer(|state| Vec::from_iter(self.coordinates(state).then_some(group)))
     }
 
-    fn positions<'a>(&'a mut self, _: &'a str, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
+    fn members<'a>(&'a mut self, _: &'a SourceGroup) -> SourceCall<'a, SourceResult<Vec<SourceMember>>> {
+        self.answer(|_| Ok(Vec::new()))
+    }
+
+    fn group_settings<'a>(&'a mut self, groups: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>> {
+        self.settings(groups)
+    }
+
+    fn positions<'a>(&'a mut self, _: &'a SourceGroup, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
         let position = |(partition, log): (u32, &Log)| Position {
             topic: TOPIC.to_owned(),
             partition,
             offset: log.position,
             metadata: String::new(),
+            unfinished: None,
         };
         self.answer(|state| match self.coordinates(state) {
             true => Ok((0..).zip(&state.logs).map(position).collect()),

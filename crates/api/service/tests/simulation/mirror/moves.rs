@@ -1,0 +1,59 @@
+//! A failover at a random moment behind a slow link, while jobs are retried and moved between the queues of the source.
+
+use std::collections::BTreeSet;
+
+use highwater_proto::v1;
+use highwater_types::Offset;
+
+use super::source::TOPIC;
+use super::{FAULTS_MS, Run, jobs, partitions};
+use crate::host::Host;
+use crate::transactions::clients::located;
+use crate::world::World;
+
+pub fn failed_over(world: &mut World) {
+    let mut dice = world.clients.dice();
+    let Some(mut run) = Run::begin(world, true) else { return };
+    run.source.state().moves_jobs = true;
+    run.source.state().fetch_ms = dice.between(100..=600);
+    run.advance(FAULTS_MS / 4, &|_| false);
+    run.disturb(dice.between(1..=FAULTS_MS / 2));
+    let Some(promised) = run.promised() else { return };
+    run.advance(dice.between(1..=1_000), &|_| false);
+    run.clients.is_ending.set(true);
+    run.source.state().is_lost = true;
+    run.steer(v1::MirrorAction::FailOver);
+    run.heal();
+    if run.compare().is_some() {
+        run.find_jobs(promised.ends);
+        run.compare_jobs(promised.finished);
+    }
+}
+
+impl Run<'_> {
+    /// Checks that each job which the source has not finished is in some queue of each replica, if it is older than the lag
+    /// or has ever been copied. A job keeps its key when it moves.
+    fn find_jobs(&mut self, promised: [Offset; 2]) {
+        let Some(copies) = self.call(|node| async { partitions(node).await }) else { return };
+        let state = self.source.state();
+        for node in self.world.hosts.iter().filter_map(Host::entrance).collect::<Vec<_>>() {
+            let [mut unfinished, mut owed, mut found] = [(); 3].map(|()| BTreeSet::new());
+            for (partition, log) in (0..).zip(&state.logs) {
+                let id = located(&node, (TOPIC, partition)).unwrap();
+                let image = node.router.open_partition(id).unwrap().queues().image();
+                let queue = image.queue(&jobs::group());
+                for (offset, key) in log.committed.iter().copied() {
+                    let is_copied = Some(offset.get()) < copies[partition as usize].copied;
+                    unfinished.extend((!log.jobs.queue().is_done(offset)).then_some(key));
+                    owed.extend((is_copied || offset < promised[partition as usize]).then_some(key));
+                    found.extend((is_copied && !queue.is_some_and(|it| it.is_done(offset))).then_some(key));
+                }
+            }
+            let lost = unfinished.intersection(&owed).filter(|key| !found.contains(*key)).count();
+            if lost > 0 {
+                let text = format!("node {} has {lost} of {} jobs in no queue", node.router.node(), unfinished.len());
+                self.world.history.object("old_jobs_survive_a_failover", text);
+            }
+        }
+    }
+}
