@@ -149,7 +149,7 @@ async fn all_nodes_grant_small_shares_while_one_is_short_of_memory() {
     greedy.create_topic(NewTopic::new("team.wide").partitions(80).replicas(1)).await.unwrap();
     let shortage = node.fixture.server.node().router().shortage();
     shortage.set_here(true);
-    let is_short = |refusal: &highwater_client::Error| refusal.to_string().contains("a node is short of memory");
+    let is_short = |refusal: &highwater_client::RequestError| refusal.to_string().contains("a node is short of memory");
 
     let offset = |number| CommitOffset::new("team.wide".parse().unwrap(), PartitionId::new(number), Offset::ZERO);
     let offsets: Vec<_> = (0..80).map(|number| offset(number).metadata("x".repeat(4_000))).collect();
