@@ -89,6 +89,7 @@ async fn a_standby_runs_only_the_jobs_that_its_source_has_not_finished() {
     until_shown(&standby, "vhost list", "shop").await;
     until_shown(&standby, "queue stats jobs --group workers -o json", r#""acked":20"#).await;
     until_shown(&standby, "mirror status main -o json", r#""copied":21,"#).await;
+    assert!(run(&standby, "mirror verify main").contains("equal queues: 1"));
     assert!(refusal(&standby, work).contains("standby"));
     assert!(refusal(&standby, "queue pause jobs --group workers").contains("standby"));
     assert!(refusal(&standby, "vhost create other").contains("standby"));
@@ -113,7 +114,7 @@ fn a_live_system_moves_in_from_kafka() {
 
 #[test]
 fn the_traps_of_other_mirrors_are_avoided_and_logins_work() {
-    with_kafka(&["test_traps.py", "test_logins.py"]);
+    with_kafka(&["test_traps.py", "test_logins.py", "test_groups.py"]);
 }
 
 #[test]

@@ -122,6 +122,7 @@ def test_a_mirror_is_not_promoted_without_a_topic_that_it_selects(source, mirror
     for cluster, topic in ((source, name), (mirror.copy, f"{name}-here"), (source, f"{name}-here")):
         cluster.create(topic)
     mirror.reach(0)
+    assert f"wait for topic '{name}-here'" in mirror.run("promote", "--dry-run", fails=True)
     assert f"waiting for topic '{name}-here'" in mirror.run("promote", "--timeout 5s", fails=True)
     mirror.run("update", f"--topic {name}* --topic mistyped --exclude-topic {name}-here")
     assert "waiting for topic 'mistyped'" in mirror.run("promote", "--timeout 5s", fails=True)
@@ -179,6 +180,19 @@ def test_verify_names_a_topic_that_the_source_has_deleted_and_compares_the_other
     mirror.problem("the source has deleted it")
     assert f"topic '{name}-deleted' is no longer copied" in mirror.run("verify", fails=True)
     assert "equal records: 1;" in mirror.nodes.output(f"mirror verify {name}")
+
+
+def test_a_deleted_queue_holds_up_a_promotion_only_if_it_is_there_again(source, mirror, name):
+    queue = f"{name}-queue"
+    source.create(queue, retention_queues="interest")
+    copy(source, mirror, name)
+    mirror.reach(0, topic=queue)
+    results(source.admin.delete_topics([queue]))
+    mirror.problem("the source has deleted it")
+    source.create(queue)
+    assert "created it again" in mirror.run("promote", fails=True)
+    results(source.admin.delete_topics([queue]))
+    mirror.run("promote")
 
 
 def test_an_interrupted_promotion_is_cancelled(source, mirror, name):

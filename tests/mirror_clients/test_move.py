@@ -111,6 +111,8 @@ def test_the_programs_get_a_new_address_and_go_on(kafka, start, tmp_path):
             mirror.nodes.kill(node)
             system.advance()
             mirror.nodes.start()
+    # Streams does not leave its group when it closes.
+    until("the sessions have ended", lambda: "would open" in mirror.nodes.output(f"mirror promote {APP} --dry-run"))
     mirror.run("promote")
     mirror.run("verify")
     assert mirror.copy.read(PAYMENTS) == kafka.read(PAYMENTS)

@@ -12,10 +12,14 @@
 
 mod commands;
 mod copier;
+mod cut;
 mod findings;
 mod follower;
+mod groups;
+mod held;
 mod link;
 mod metrics;
+mod plan;
 mod source;
 mod standby;
 mod status;
@@ -48,6 +52,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct Mirrors {
     /// Set when the fronts start.
     pub(crate) dialer: OnceLock<Arc<dyn Dialer>>,
+    offers: standby::Offers,
     boards: Mutex<BTreeMap<String, Arc<Mutex<Board>>>>,
 }
 

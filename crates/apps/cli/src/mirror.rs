@@ -3,6 +3,7 @@
 mod properties;
 mod report;
 mod takeover;
+mod verify;
 
 use std::path::PathBuf;
 
@@ -56,7 +57,7 @@ pub(crate) enum MirrorVerb {
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Compare the copied records with those of the source
+    /// Compare records, positions and queues with those of the source
     Verify {
         /// The name of the mirror
         name: String,
@@ -66,6 +67,8 @@ pub(crate) enum MirrorVerb {
         output: OutputArgs,
     },
     /// Copy the rest from a quiet source, and open topics for writes
+    ///
+    /// It is refused while a group that reads them has members at the source.
     Promote {
         #[command(flatten)]
         takeover: TakeoverArgs,
@@ -166,7 +169,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<MirrorVerb>) -> R
         MirrorVerb::Resume { selection, accept_loss } => {
             selection.steer(&admin, MirrorAction::Resume, accept_loss, "resume").await
         }
-        MirrorVerb::Verify { name, topics, output } => takeover::verify(&admin, &name, &topics, output).await,
+        MirrorVerb::Verify { name, topics, output } => verify::run(&admin, &name, &topics, output).await,
         MirrorVerb::Promote { takeover, accept_loss } => takeover.run(&admin, MirrorAction::Promote, accept_loss).await,
         MirrorVerb::Failover { takeover, yes: false } if !takeover.selection.dry_run => {
             Err(CliError::NeedsYes("ends the copy for good, and what is not copied yet is missing here".to_owned()))

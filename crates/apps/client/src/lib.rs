@@ -85,7 +85,7 @@ pub use admin::{
 };
 pub use admin::{DeletedTopic, RestoreTopic, RestoredPartition, RestoredTopic};
 pub use admin::{Mirror, MirrorAction, MirrorComparison, MirrorLogin, MirrorOmission, MirrorPatterns, MirrorPlan};
-pub use admin::{MirrorSettings, MirroredGroup, MirroredPartition, MirroredTopic, PlannedTopic};
+pub use admin::{MirrorSettings, MirroredGroup, MirroredPartition, MirroredTopic, PlannedTopic, PromotionCheck};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};

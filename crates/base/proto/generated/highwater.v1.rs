@@ -6502,6 +6502,9 @@ pub struct CommitOffsetsRequest {
     pub group: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub offsets: ::prost::alloc::vec::Vec<OffsetCommit>,
+    /// Between nodes: the offsets are those at which the queues of a share group start again.
+    #[prost(bool, tag = "3")]
+    pub of_share_group: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommitOffsetsResponse {
@@ -6612,6 +6615,9 @@ pub struct GroupOffset {
     /// The member to which the partition is assigned; empty if there is none.
     #[prost(string, tag = "11")]
     pub member_id: ::prost::alloc::string::String,
+    /// Whether a mirror has committed the offset.
+    #[prost(bool, tag = "12")]
+    pub is_copied: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SeekGroupRequest {
@@ -13973,6 +13979,9 @@ pub struct MirrorPlan {
     pub acls: u64,
     #[prost(message, repeated, tag = "4")]
     pub omissions: ::prost::alloc::vec::Vec<MirrorOmission>,
+    /// Those of the groups that are share groups.
+    #[prost(string, repeated, tag = "5")]
+    pub share_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PlannedTopic {
@@ -13990,7 +13999,7 @@ pub struct PlannedTopic {
 /// Something that is not taken over.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorOmission {
-    /// `topic`, `setting`, `user`, `acl` or `group`.
+    /// `topic`, `setting`, `user`, `acl`, `audit`, `group`, `records` or `other`.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -14028,6 +14037,9 @@ pub struct SteerMirrorResponse {
     /// The topics that change.
     #[prost(string, repeated, tag = "1")]
     pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In the dry run of a promotion: what it would wait for now.
+    #[prost(string, repeated, tag = "2")]
+    pub waits_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListMirrorsRequest {
@@ -14105,6 +14117,12 @@ pub struct MirroredPartition {
     /// Between nodes: the term of the leader that reports.
     #[prost(uint64, tag = "6")]
     pub term: u64,
+    /// Between nodes: how often this leader of a standby has passed records that queues at the source had freed.
+    #[prost(uint64, tag = "7")]
+    pub skips: u64,
+    /// Between nodes: true until it has the unfinished ones among them, which the state of the queues holds.
+    #[prost(bool, tag = "8")]
+    pub lacks_saved_messages: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirroredGroup {
@@ -14130,6 +14148,12 @@ pub struct ReadMirrorComparisonRequest {
     /// Missing: up to the end of the copy.
     #[prost(uint64, optional, tag = "5")]
     pub until: ::core::option::Option<u64>,
+    /// In place of records, compare the positions of all groups in these topics.
+    #[prost(string, repeated, tag = "6")]
+    pub positions_in: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In place of records, compare the queues of a standby in the partition.
+    #[prost(bool, tag = "7")]
+    pub queues: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorComparison {
@@ -14146,6 +14170,15 @@ pub struct MirrorComparison {
     /// The first difference; empty for none.
     #[prost(string, tag = "5")]
     pub difference: ::prost::alloc::string::String,
+    /// The number of equal positions or queues; missing if the node is too old to compare them.
+    #[prost(uint64, optional, tag = "6")]
+    pub equal_states: ::core::option::Option<u64>,
+    /// Those that differ now. Each text stays the same for as long as both sides do.
+    #[prost(string, repeated, tag = "7")]
+    pub different_states: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those that are not compared, each with the reason.
+    #[prost(string, repeated, tag = "8")]
+    pub skipped_states: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -14154,7 +14187,8 @@ pub enum MirrorAction {
     Pause = 1,
     /// Also retries topics that have failed, and cancels a promotion.
     Resume = 2,
-    /// Opens the topics for writes once the source is quiet and everything is copied.
+    /// Opens the topics for writes once the source is quiet and everything is copied. Refused while a group that reads
+    /// them has members at the source.
     Promote = 3,
     /// Opens them without the source.
     FailOver = 4,

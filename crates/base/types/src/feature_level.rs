@@ -25,6 +25,7 @@
 //! | 20 | the grammar of conditions, and replays that compare each timestamp |
 //! | 21 | the rule for deleting messages |
 //! | 22 | permissions as regular expressions, limits of users and virtual hosts |
+//! | 23 | the state of consumers in mirrors and standbys |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -85,7 +86,9 @@ impl FeatureLevel {
     pub const DELETION_RULE: Self = Self::new(21);
     /// Permissions as regular expressions, limits of users and virtual hosts, and rules about the names that users know.
     pub const PERMISSIONS: Self = Self::new(22);
+    /// The state of consumers in mirrors and standbys.
+    pub const MIRRORED_CONSUMERS: Self = Self::new(23);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::PERMISSIONS;
+    pub const NEWEST: Self = Self::MIRRORED_CONSUMERS;
 }

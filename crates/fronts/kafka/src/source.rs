@@ -4,6 +4,7 @@
 
 mod calls;
 mod connection;
+mod groups;
 mod records;
 
 use highwater_service::mirrors::{Broker, Dialer, SourceCall, SourceLogin, SourceResult, Trouble};

@@ -25,6 +25,8 @@ use crate::{MetadataImage, QueueRetention, Setting, Topic, TopicSettings};
 
 /// The most mirrors of a cluster.
 pub const MIRRORS_MAX: usize = 16;
+/// The failure of a topic that its source no longer has.
+pub const DELETED_AT_SOURCE: &str = "the source has deleted it";
 /// The lowest limit on the rate, in bytes per second.
 const RATE_MIN: u64 = 1 << 10;
 /// The mechanisms of SASL with which a mirror can log in.
@@ -45,11 +47,26 @@ pub struct Mirror {
     pub rules: Vec<AccessRule>,
     /// The topics that it has opened. They are not copied again, even if they are deleted here.
     pub released: Vec<TopicName>,
+    /// The share groups of the source, and its other groups that have settings. Needs feature level 23.
+    pub groups: BTreeMap<String, TakenGroup>,
 }
 
 message! {
-    Mirror { name = 1, config = 2, source_cluster = 3, is_standby = 4, phase = 5, own_users = 6, rules = 7, released = 8 }
+    Mirror {
+        name = 1, config = 2, source_cluster = 3, is_standby = 4, phase = 5, own_users = 6, rules = 7, released = 8,
+        groups = 9,
+    }
 }
+
+/// A group as it was last taken from the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TakenGroup {
+    pub is_share: bool,
+    /// A change here lasts until the source changes the same setting.
+    pub settings: BTreeMap<String, String>,
+}
+
+message! { TakenGroup { is_share = 1, settings = 2 } }
 
 /// What an operator can change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -174,12 +191,14 @@ pub struct Mirrored {
     pub is_failed_over: bool,
     /// True if the copy can go on after its failure, without some records.
     pub is_skippable: bool,
+    /// The share groups whose queues an operator has reset or replayed here. Needs feature level 23.
+    pub kept_queues: Vec<String>,
 }
 
 message! {
     Mirrored {
         mirror = 1, source_id = 2, stage = 3, settings = 4, failure = 5, may_lack_tombstones = 6, skips_until = 7, ends = 8,
-        is_failed_over = 9, is_skippable = 10,
+        is_failed_over = 9, is_skippable = 10, kept_queues = 11,
     }
 }
 

@@ -2,8 +2,9 @@
 
 use highwater_metadata::mirror::{
     Action, CopyEnd, Mirror, MirrorCommand, MirrorConfig, Patterns, SourceLogin, SourceTopic, Stage, Steering,
+    TakenGroup,
 };
-use highwater_metadata::{Command, MetadataRecord, SqsCommand, SqsQueue};
+use highwater_metadata::{Command, GroupConfigChange, MetadataImage, MetadataRecord, SqsCommand, SqsQueue};
 use highwater_routing::topology::Change;
 use highwater_types::{AccessRule, FeatureLevel, Offset, Operation, ResourceKind, Timestamp, TopicId};
 
@@ -89,6 +90,36 @@ fn a_failure_cancels_a_promotion_and_a_closed_topic_is_never_copied_again() {
     cluster.run(steer(Action::Cancel, false)).unwrap();
     cluster.refuses(steer(Action::Resume, false), "copies nothing any more");
     assert_eq!(stages(&cluster), [Stage::Closing; 2]);
+}
+
+#[test]
+fn the_setting_of_a_group_follows_each_change_at_the_source_and_a_kept_queue_is_stored() {
+    let limit = |value: &str| ("share.delivery.count.limit".to_owned(), value.to_owned());
+    let at_source = |value: Option<&str>| {
+        let group = TakenGroup { is_share: true, settings: value.map(limit).into_iter().collect() };
+        of_mirror(MirrorCommand::SetGroups { groups: [("mail".to_owned(), group)].into() })
+    };
+    copying(false).0.refuses(at_source(None), "feature level 23");
+    let mut cluster = Cluster::at(FeatureLevel::MIRRORED_CONSUMERS);
+    cluster.run(create(false)).unwrap();
+    let change = GroupConfigChange { set: vec![limit("7")], unset: Vec::new() };
+    let steps = [
+        (at_source(Some("3")), Some(3)),
+        (Command::ConfigureGroup { group: "mail".to_owned(), change }, Some(7)),
+        (at_source(Some("3")), Some(7)),
+        (at_source(None), None),
+        (at_source(Some("4")), Some(4)),
+    ];
+    for (command, expected) in steps {
+        cluster.run(command).unwrap();
+        assert_eq!(cluster.image.group_config("mail").share_delivery_limit, expected);
+    }
+    cluster.run(follow("a", TopicId::from_bytes([0xa0; 16]))).unwrap();
+    let topic = cluster.image.topic(&"a".parse().unwrap()).unwrap().id;
+    cluster.run(of_mirror(MirrorCommand::KeepQueue { topic, group: "mail".to_owned(), is_kept: true })).unwrap();
+    let stored = MetadataImage::from_bytes(&cluster.image.to_bytes()).unwrap();
+    assert_eq!(stored.mirror("old"), cluster.image.mirror("old"));
+    assert_eq!(stored.mirrored_topics("old").next().unwrap().1.kept_queues, ["mail"]);
 }
 
 #[test]

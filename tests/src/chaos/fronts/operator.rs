@@ -218,7 +218,8 @@ async fn change_offsets(grpc: &mut Grpc, step: Step, group: String) -> Result<()
     let (refused, asked) = match step {
         Step::Commit => {
             let commit = |partition| v1::OffsetCommit { topic: topic(), partition, offset: 1, ..Default::default() };
-            let request = v1::CommitOffsetsRequest { group, offsets: vec![commit(0), commit(1)] };
+            let request =
+                v1::CommitOffsetsRequest { group, offsets: vec![commit(0), commit(1)], of_share_group: false };
             (grpc.call(methods::COMMIT_OFFSETS, request).await?.refused, 2)
         }
         Step::Seek => {

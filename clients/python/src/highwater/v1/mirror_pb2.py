@@ -25,15 +25,15 @@ _sym_db = _symbol_database.Default()
 from highwater.v1 import admin_pb2 as highwater_dot_v1_dot_admin__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19highwater/v1/mirror.proto\x12\x0chighwater.v1\x1a\x18highwater/v1/admin.proto\"\xeb\x01\n\x0eMirrorSettings\x12\x11\n\taddresses\x18\x01 \x03(\t\x12(\n\x05login\x18\x02 \x01(\x0b\x32\x19.highwater.v1.MirrorLogin\x12,\n\x06topics\x18\x03 \x01(\x0b\x32\x1c.highwater.v1.MirrorPatterns\x12,\n\x06groups\x18\x04 \x01(\x0b\x32\x1c.highwater.v1.MirrorPatterns\x12\x11\n\x04rate\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\tskip_acls\x18\x06 \x01(\x08H\x01\x88\x01\x01\x42\x07\n\x05_rateB\x0c\n\n_skip_acls\"4\n\x0eMirrorPatterns\x12\x10\n\x08included\x18\x01 \x03(\t\x12\x10\n\x08\x65xcluded\x18\x02 \x03(\t\"\xa6\x01\n\x0bMirrorLogin\x12\x0b\n\x03tls\x18\x01 \x01(\x08\x12\x17\n\x0f\x63\x61_certificates\x18\x02 \x01(\t\x12\x13\n\x0b\x63\x65rtificate\x18\x03 \x01(\t\x12\x0b\n\x03key\x18\x04 \x01(\t\x12\x1c\n\x14skip_host_name_check\x18\x05 \x01(\x08\x12\x11\n\tmechanism\x18\x06 \x01(\t\x12\x0c\n\x04user\x18\x07 \x01(\t\x12\x10\n\x08password\x18\x08 \x01(\t\"{\n\x13\x43reateMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12.\n\x08settings\x18\x02 \x01(\x0b\x32\x1c.highwater.v1.MirrorSettings\x12\x0f\n\x07standby\x18\x03 \x01(\x08\x12\x15\n\rvalidate_only\x18\x04 \x01(\x08\"j\n\x13UpdateMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12.\n\x08settings\x18\x02 \x01(\x0b\x32\x1c.highwater.v1.MirrorSettings\x12\x15\n\rvalidate_only\x18\x03 \x01(\x08\"\x87\x01\n\nMirrorPlan\x12*\n\x06topics\x18\x01 \x03(\x0b\x32\x1a.highwater.v1.PlannedTopic\x12\x0e\n\x06groups\x18\x02 \x03(\t\x12\x0c\n\x04\x61\x63ls\x18\x03 \x01(\x04\x12/\n\tomissions\x18\x04 \x03(\x0b\x32\x1c.highwater.v1.MirrorOmission\"p\n\x0cPlannedTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\r\x12\x14\n\x07records\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x12\n\x05\x62ytes\x18\x04 \x01(\x04H\x01\x88\x01\x01\x42\n\n\x08_recordsB\x08\n\x06_bytes\"<\n\x0eMirrorOmission\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\":\n\x13\x44\x65leteMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rdelete_topics\x18\x02 \x01(\x08\"\x16\n\x14\x44\x65leteMirrorResponse\"\x8a\x01\n\x12SteerMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12*\n\x06\x61\x63tion\x18\x02 \x01(\x0e\x32\x1a.highwater.v1.MirrorAction\x12\x0e\n\x06topics\x18\x03 \x03(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x04 \x01(\x08\x12\x15\n\rvalidate_only\x18\x05 \x01(\x08\"%\n\x13SteerMirrorResponse\x12\x0e\n\x06topics\x18\x01 \x03(\t\"\"\n\x12ListMirrorsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"<\n\x13ListMirrorsResponse\x12%\n\x07mirrors\x18\x01 \x03(\x0b\x32\x14.highwater.v1.Mirror\"\x96\x03\n\x06Mirror\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12\x0f\n\x07standby\x18\x04 \x01(\x08\x12\x0c\n\x04rate\x18\x05 \x01(\x04\x12\x18\n\x0blag_records\x18\x06 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x07 \x01(\x04H\x01\x88\x01\x01\x12+\n\x06topics\x18\x08 \x03(\x0b\x32\x1b.highwater.v1.MirroredTopic\x12+\n\x06groups\x18\t \x03(\x0b\x32\x1b.highwater.v1.MirroredGroup\x12\x1a\n\rgroups_age_ms\x18\n \x01(\x04H\x02\x88\x01\x01\x12/\n\tomissions\x18\x0b \x03(\x0b\x32\x1c.highwater.v1.MirrorOmission\x12\'\n\x08problems\x18\x0c \x03(\x0b\x32\x15.highwater.v1.Problem\x12\x11\n\twaits_for\x18\r \x01(\tB\x0e\n\x0c_lag_recordsB\t\n\x07_lag_msB\x10\n\x0e_groups_age_ms\"\xab\x01\n\rMirroredTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x18\n\x0blag_records\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x33\n\npartitions\x18\x05 \x03(\x0b\x32\x1f.highwater.v1.MirroredPartitionB\x0e\n\x0c_lag_recordsB\t\n\x07_lag_ms\"\xc0\x01\n\x11MirroredPartition\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x13\n\x06\x63opied\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nsource_end\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x15\n\x08opens_at\x18\x05 \x01(\x04H\x03\x88\x01\x01\x12\x0c\n\x04term\x18\x06 \x01(\x04\x42\t\n\x07_copiedB\r\n\x0b_source_endB\t\n\x07_lag_msB\x0b\n\t_opens_at\"L\n\rMirroredGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x13\n\x06\x61ge_ms\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\t\n\x07_age_ms\"y\n\x1bReadMirrorComparisonRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\r\x12\x0c\n\x04\x66rom\x18\x04 \x01(\x04\x12\x12\n\x05until\x18\x05 \x01(\x04H\x00\x88\x01\x01\x42\x08\n\x06_until\"s\n\x10MirrorComparison\x12\x0c\n\x04next\x18\x01 \x01(\x04\x12\r\n\x05until\x18\x02 \x01(\x04\x12\x15\n\requal_records\x18\x03 \x01(\x04\x12\x17\n\x0fremoved_records\x18\x04 \x01(\x04\x12\x12\n\ndifference\x18\x05 \x01(\t*\xb2\x01\n\x0cMirrorAction\x12\x1d\n\x19MIRROR_ACTION_UNSPECIFIED\x10\x00\x12\x17\n\x13MIRROR_ACTION_PAUSE\x10\x01\x12\x18\n\x14MIRROR_ACTION_RESUME\x10\x02\x12\x19\n\x15MIRROR_ACTION_PROMOTE\x10\x03\x12\x1b\n\x17MIRROR_ACTION_FAIL_OVER\x10\x04\x12\x18\n\x14MIRROR_ACTION_CANCEL\x10\x05\x32\x8b\x04\n\rMirrorService\x12K\n\x0c\x43reateMirror\x12!.highwater.v1.CreateMirrorRequest\x1a\x18.highwater.v1.MirrorPlan\x12K\n\x0cUpdateMirror\x12!.highwater.v1.UpdateMirrorRequest\x1a\x18.highwater.v1.MirrorPlan\x12U\n\x0c\x44\x65leteMirror\x12!.highwater.v1.DeleteMirrorRequest\x1a\".highwater.v1.DeleteMirrorResponse\x12R\n\x0bSteerMirror\x12 .highwater.v1.SteerMirrorRequest\x1a!.highwater.v1.SteerMirrorResponse\x12R\n\x0bListMirrors\x12 .highwater.v1.ListMirrorsRequest\x1a!.highwater.v1.ListMirrorsResponse\x12\x61\n\x14ReadMirrorComparison\x12).highwater.v1.ReadMirrorComparisonRequest\x1a\x1e.highwater.v1.MirrorComparisonb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19highwater/v1/mirror.proto\x12\x0chighwater.v1\x1a\x18highwater/v1/admin.proto\"\xeb\x01\n\x0eMirrorSettings\x12\x11\n\taddresses\x18\x01 \x03(\t\x12(\n\x05login\x18\x02 \x01(\x0b\x32\x19.highwater.v1.MirrorLogin\x12,\n\x06topics\x18\x03 \x01(\x0b\x32\x1c.highwater.v1.MirrorPatterns\x12,\n\x06groups\x18\x04 \x01(\x0b\x32\x1c.highwater.v1.MirrorPatterns\x12\x11\n\x04rate\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\tskip_acls\x18\x06 \x01(\x08H\x01\x88\x01\x01\x42\x07\n\x05_rateB\x0c\n\n_skip_acls\"4\n\x0eMirrorPatterns\x12\x10\n\x08included\x18\x01 \x03(\t\x12\x10\n\x08\x65xcluded\x18\x02 \x03(\t\"\xa6\x01\n\x0bMirrorLogin\x12\x0b\n\x03tls\x18\x01 \x01(\x08\x12\x17\n\x0f\x63\x61_certificates\x18\x02 \x01(\t\x12\x13\n\x0b\x63\x65rtificate\x18\x03 \x01(\t\x12\x0b\n\x03key\x18\x04 \x01(\t\x12\x1c\n\x14skip_host_name_check\x18\x05 \x01(\x08\x12\x11\n\tmechanism\x18\x06 \x01(\t\x12\x0c\n\x04user\x18\x07 \x01(\t\x12\x10\n\x08password\x18\x08 \x01(\t\"{\n\x13\x43reateMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12.\n\x08settings\x18\x02 \x01(\x0b\x32\x1c.highwater.v1.MirrorSettings\x12\x0f\n\x07standby\x18\x03 \x01(\x08\x12\x15\n\rvalidate_only\x18\x04 \x01(\x08\"j\n\x13UpdateMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12.\n\x08settings\x18\x02 \x01(\x0b\x32\x1c.highwater.v1.MirrorSettings\x12\x15\n\rvalidate_only\x18\x03 \x01(\x08\"\x9d\x01\n\nMirrorPlan\x12*\n\x06topics\x18\x01 \x03(\x0b\x32\x1a.highwater.v1.PlannedTopic\x12\x0e\n\x06groups\x18\x02 \x03(\t\x12\x0c\n\x04\x61\x63ls\x18\x03 \x01(\x04\x12/\n\tomissions\x18\x04 \x03(\x0b\x32\x1c.highwater.v1.MirrorOmission\x12\x14\n\x0cshare_groups\x18\x05 \x03(\t\"p\n\x0cPlannedTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\r\x12\x14\n\x07records\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x12\n\x05\x62ytes\x18\x04 \x01(\x04H\x01\x88\x01\x01\x42\n\n\x08_recordsB\x08\n\x06_bytes\"<\n\x0eMirrorOmission\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\":\n\x13\x44\x65leteMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rdelete_topics\x18\x02 \x01(\x08\"\x16\n\x14\x44\x65leteMirrorResponse\"\x8a\x01\n\x12SteerMirrorRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12*\n\x06\x61\x63tion\x18\x02 \x01(\x0e\x32\x1a.highwater.v1.MirrorAction\x12\x0e\n\x06topics\x18\x03 \x03(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x04 \x01(\x08\x12\x15\n\rvalidate_only\x18\x05 \x01(\x08\"8\n\x13SteerMirrorResponse\x12\x0e\n\x06topics\x18\x01 \x03(\t\x12\x11\n\twaits_for\x18\x02 \x03(\t\"\"\n\x12ListMirrorsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"<\n\x13ListMirrorsResponse\x12%\n\x07mirrors\x18\x01 \x03(\x0b\x32\x14.highwater.v1.Mirror\"\x96\x03\n\x06Mirror\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12\x0f\n\x07standby\x18\x04 \x01(\x08\x12\x0c\n\x04rate\x18\x05 \x01(\x04\x12\x18\n\x0blag_records\x18\x06 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x07 \x01(\x04H\x01\x88\x01\x01\x12+\n\x06topics\x18\x08 \x03(\x0b\x32\x1b.highwater.v1.MirroredTopic\x12+\n\x06groups\x18\t \x03(\x0b\x32\x1b.highwater.v1.MirroredGroup\x12\x1a\n\rgroups_age_ms\x18\n \x01(\x04H\x02\x88\x01\x01\x12/\n\tomissions\x18\x0b \x03(\x0b\x32\x1c.highwater.v1.MirrorOmission\x12\'\n\x08problems\x18\x0c \x03(\x0b\x32\x15.highwater.v1.Problem\x12\x11\n\twaits_for\x18\r \x01(\tB\x0e\n\x0c_lag_recordsB\t\n\x07_lag_msB\x10\n\x0e_groups_age_ms\"\xab\x01\n\rMirroredTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x18\n\x0blag_records\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x33\n\npartitions\x18\x05 \x03(\x0b\x32\x1f.highwater.v1.MirroredPartitionB\x0e\n\x0c_lag_recordsB\t\n\x07_lag_ms\"\xed\x01\n\x11MirroredPartition\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x13\n\x06\x63opied\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nsource_end\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x13\n\x06lag_ms\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x15\n\x08opens_at\x18\x05 \x01(\x04H\x03\x88\x01\x01\x12\x0c\n\x04term\x18\x06 \x01(\x04\x12\r\n\x05skips\x18\x07 \x01(\x04\x12\x1c\n\x14lacks_saved_messages\x18\x08 \x01(\x08\x42\t\n\x07_copiedB\r\n\x0b_source_endB\t\n\x07_lag_msB\x0b\n\t_opens_at\"L\n\rMirroredGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x13\n\x06\x61ge_ms\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\t\n\x07_age_ms\"\x9f\x01\n\x1bReadMirrorComparisonRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\r\x12\x0c\n\x04\x66rom\x18\x04 \x01(\x04\x12\x12\n\x05until\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x14\n\x0cpositions_in\x18\x06 \x03(\t\x12\x0e\n\x06queues\x18\x07 \x01(\x08\x42\x08\n\x06_until\"\xd1\x01\n\x10MirrorComparison\x12\x0c\n\x04next\x18\x01 \x01(\x04\x12\r\n\x05until\x18\x02 \x01(\x04\x12\x15\n\requal_records\x18\x03 \x01(\x04\x12\x17\n\x0fremoved_records\x18\x04 \x01(\x04\x12\x12\n\ndifference\x18\x05 \x01(\t\x12\x19\n\x0c\x65qual_states\x18\x06 \x01(\x04H\x00\x88\x01\x01\x12\x18\n\x10\x64ifferent_states\x18\x07 \x03(\t\x12\x16\n\x0eskipped_states\x18\x08 \x03(\tB\x0f\n\r_equal_states*\xb2\x01\n\x0cMirrorAction\x12\x1d\n\x19MIRROR_ACTION_UNSPECIFIED\x10\x00\x12\x17\n\x13MIRROR_ACTION_PAUSE\x10\x01\x12\x18\n\x14MIRROR_ACTION_RESUME\x10\x02\x12\x19\n\x15MIRROR_ACTION_PROMOTE\x10\x03\x12\x1b\n\x17MIRROR_ACTION_FAIL_OVER\x10\x04\x12\x18\n\x14MIRROR_ACTION_CANCEL\x10\x05\x32\x8b\x04\n\rMirrorService\x12K\n\x0c\x43reateMirror\x12!.highwater.v1.CreateMirrorRequest\x1a\x18.highwater.v1.MirrorPlan\x12K\n\x0cUpdateMirror\x12!.highwater.v1.UpdateMirrorRequest\x1a\x18.highwater.v1.MirrorPlan\x12U\n\x0c\x44\x65leteMirror\x12!.highwater.v1.DeleteMirrorRequest\x1a\".highwater.v1.DeleteMirrorResponse\x12R\n\x0bSteerMirror\x12 .highwater.v1.SteerMirrorRequest\x1a!.highwater.v1.SteerMirrorResponse\x12R\n\x0bListMirrors\x12 .highwater.v1.ListMirrorsRequest\x1a!.highwater.v1.ListMirrorsResponse\x12\x61\n\x14ReadMirrorComparison\x12).highwater.v1.ReadMirrorComparisonRequest\x1a\x1e.highwater.v1.MirrorComparisonb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'highwater.v1.mirror_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_MIRRORACTION']._serialized_start=2536
-  _globals['_MIRRORACTION']._serialized_end=2714
+  _globals['_MIRRORACTION']._serialized_start=2756
+  _globals['_MIRRORACTION']._serialized_end=2934
   _globals['_MIRRORSETTINGS']._serialized_start=70
   _globals['_MIRRORSETTINGS']._serialized_end=305
   _globals['_MIRRORPATTERNS']._serialized_start=307
@@ -45,35 +45,35 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_UPDATEMIRRORREQUEST']._serialized_start=655
   _globals['_UPDATEMIRRORREQUEST']._serialized_end=761
   _globals['_MIRRORPLAN']._serialized_start=764
-  _globals['_MIRRORPLAN']._serialized_end=899
-  _globals['_PLANNEDTOPIC']._serialized_start=901
-  _globals['_PLANNEDTOPIC']._serialized_end=1013
-  _globals['_MIRROROMISSION']._serialized_start=1015
-  _globals['_MIRROROMISSION']._serialized_end=1075
-  _globals['_DELETEMIRRORREQUEST']._serialized_start=1077
-  _globals['_DELETEMIRRORREQUEST']._serialized_end=1135
-  _globals['_DELETEMIRRORRESPONSE']._serialized_start=1137
-  _globals['_DELETEMIRRORRESPONSE']._serialized_end=1159
-  _globals['_STEERMIRRORREQUEST']._serialized_start=1162
-  _globals['_STEERMIRRORREQUEST']._serialized_end=1300
-  _globals['_STEERMIRRORRESPONSE']._serialized_start=1302
-  _globals['_STEERMIRRORRESPONSE']._serialized_end=1339
-  _globals['_LISTMIRRORSREQUEST']._serialized_start=1341
-  _globals['_LISTMIRRORSREQUEST']._serialized_end=1375
-  _globals['_LISTMIRRORSRESPONSE']._serialized_start=1377
-  _globals['_LISTMIRRORSRESPONSE']._serialized_end=1437
-  _globals['_MIRROR']._serialized_start=1440
-  _globals['_MIRROR']._serialized_end=1846
-  _globals['_MIRROREDTOPIC']._serialized_start=1849
-  _globals['_MIRROREDTOPIC']._serialized_end=2020
-  _globals['_MIRROREDPARTITION']._serialized_start=2023
-  _globals['_MIRROREDPARTITION']._serialized_end=2215
-  _globals['_MIRROREDGROUP']._serialized_start=2217
-  _globals['_MIRROREDGROUP']._serialized_end=2293
-  _globals['_READMIRRORCOMPARISONREQUEST']._serialized_start=2295
-  _globals['_READMIRRORCOMPARISONREQUEST']._serialized_end=2416
-  _globals['_MIRRORCOMPARISON']._serialized_start=2418
-  _globals['_MIRRORCOMPARISON']._serialized_end=2533
-  _globals['_MIRRORSERVICE']._serialized_start=2717
-  _globals['_MIRRORSERVICE']._serialized_end=3240
+  _globals['_MIRRORPLAN']._serialized_end=921
+  _globals['_PLANNEDTOPIC']._serialized_start=923
+  _globals['_PLANNEDTOPIC']._serialized_end=1035
+  _globals['_MIRROROMISSION']._serialized_start=1037
+  _globals['_MIRROROMISSION']._serialized_end=1097
+  _globals['_DELETEMIRRORREQUEST']._serialized_start=1099
+  _globals['_DELETEMIRRORREQUEST']._serialized_end=1157
+  _globals['_DELETEMIRRORRESPONSE']._serialized_start=1159
+  _globals['_DELETEMIRRORRESPONSE']._serialized_end=1181
+  _globals['_STEERMIRRORREQUEST']._serialized_start=1184
+  _globals['_STEERMIRRORREQUEST']._serialized_end=1322
+  _globals['_STEERMIRRORRESPONSE']._serialized_start=1324
+  _globals['_STEERMIRRORRESPONSE']._serialized_end=1380
+  _globals['_LISTMIRRORSREQUEST']._serialized_start=1382
+  _globals['_LISTMIRRORSREQUEST']._serialized_end=1416
+  _globals['_LISTMIRRORSRESPONSE']._serialized_start=1418
+  _globals['_LISTMIRRORSRESPONSE']._serialized_end=1478
+  _globals['_MIRROR']._serialized_start=1481
+  _globals['_MIRROR']._serialized_end=1887
+  _globals['_MIRROREDTOPIC']._serialized_start=1890
+  _globals['_MIRROREDTOPIC']._serialized_end=2061
+  _globals['_MIRROREDPARTITION']._serialized_start=2064
+  _globals['_MIRROREDPARTITION']._serialized_end=2301
+  _globals['_MIRROREDGROUP']._serialized_start=2303
+  _globals['_MIRROREDGROUP']._serialized_end=2379
+  _globals['_READMIRRORCOMPARISONREQUEST']._serialized_start=2382
+  _globals['_READMIRRORCOMPARISONREQUEST']._serialized_end=2541
+  _globals['_MIRRORCOMPARISON']._serialized_start=2544
+  _globals['_MIRRORCOMPARISON']._serialized_end=2753
+  _globals['_MIRRORSERVICE']._serialized_start=2937
+  _globals['_MIRRORSERVICE']._serialized_end=3460
 # @@protoc_insertion_point(module_scope)

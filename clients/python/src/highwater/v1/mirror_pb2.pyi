@@ -89,16 +89,18 @@ class UpdateMirrorRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., settings: _Optional[_Union[MirrorSettings, _Mapping]] = ..., validate_only: bool = ...) -> None: ...
 
 class MirrorPlan(_message.Message):
-    __slots__ = ("topics", "groups", "acls", "omissions")
+    __slots__ = ("topics", "groups", "acls", "omissions", "share_groups")
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     ACLS_FIELD_NUMBER: _ClassVar[int]
     OMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    SHARE_GROUPS_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[PlannedTopic]
     groups: _containers.RepeatedScalarFieldContainer[str]
     acls: int
     omissions: _containers.RepeatedCompositeFieldContainer[MirrorOmission]
-    def __init__(self, topics: _Optional[_Iterable[_Union[PlannedTopic, _Mapping]]] = ..., groups: _Optional[_Iterable[str]] = ..., acls: _Optional[int] = ..., omissions: _Optional[_Iterable[_Union[MirrorOmission, _Mapping]]] = ...) -> None: ...
+    share_groups: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, topics: _Optional[_Iterable[_Union[PlannedTopic, _Mapping]]] = ..., groups: _Optional[_Iterable[str]] = ..., acls: _Optional[int] = ..., omissions: _Optional[_Iterable[_Union[MirrorOmission, _Mapping]]] = ..., share_groups: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlannedTopic(_message.Message):
     __slots__ = ("name", "partitions", "records", "bytes")
@@ -149,10 +151,12 @@ class SteerMirrorRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., action: _Optional[_Union[MirrorAction, str]] = ..., topics: _Optional[_Iterable[str]] = ..., accept_loss: bool = ..., validate_only: bool = ...) -> None: ...
 
 class SteerMirrorResponse(_message.Message):
-    __slots__ = ("topics",)
+    __slots__ = ("topics", "waits_for")
     TOPICS_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, topics: _Optional[_Iterable[str]] = ...) -> None: ...
+    waits_for: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, topics: _Optional[_Iterable[str]] = ..., waits_for: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListMirrorsRequest(_message.Message):
     __slots__ = ("name",)
@@ -211,20 +215,24 @@ class MirroredTopic(_message.Message):
     def __init__(self, name: _Optional[str] = ..., state: _Optional[str] = ..., lag_records: _Optional[int] = ..., lag_ms: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[MirroredPartition, _Mapping]]] = ...) -> None: ...
 
 class MirroredPartition(_message.Message):
-    __slots__ = ("partition", "copied", "source_end", "lag_ms", "opens_at", "term")
+    __slots__ = ("partition", "copied", "source_end", "lag_ms", "opens_at", "term", "skips", "lacks_saved_messages")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     COPIED_FIELD_NUMBER: _ClassVar[int]
     SOURCE_END_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     OPENS_AT_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
+    SKIPS_FIELD_NUMBER: _ClassVar[int]
+    LACKS_SAVED_MESSAGES_FIELD_NUMBER: _ClassVar[int]
     partition: int
     copied: int
     source_end: int
     lag_ms: int
     opens_at: int
     term: int
-    def __init__(self, partition: _Optional[int] = ..., copied: _Optional[int] = ..., source_end: _Optional[int] = ..., lag_ms: _Optional[int] = ..., opens_at: _Optional[int] = ..., term: _Optional[int] = ...) -> None: ...
+    skips: int
+    lacks_saved_messages: bool
+    def __init__(self, partition: _Optional[int] = ..., copied: _Optional[int] = ..., source_end: _Optional[int] = ..., lag_ms: _Optional[int] = ..., opens_at: _Optional[int] = ..., term: _Optional[int] = ..., skips: _Optional[int] = ..., lacks_saved_messages: bool = ...) -> None: ...
 
 class MirroredGroup(_message.Message):
     __slots__ = ("name", "state", "age_ms")
@@ -237,28 +245,38 @@ class MirroredGroup(_message.Message):
     def __init__(self, name: _Optional[str] = ..., state: _Optional[str] = ..., age_ms: _Optional[int] = ...) -> None: ...
 
 class ReadMirrorComparisonRequest(_message.Message):
-    __slots__ = ("name", "topic", "partition", "until")
+    __slots__ = ("name", "topic", "partition", "until", "positions_in", "queues")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_IN_FIELD_NUMBER: _ClassVar[int]
+    QUEUES_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     partition: int
     until: int
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., until: _Optional[int] = ..., **kwargs) -> None: ...
+    positions_in: _containers.RepeatedScalarFieldContainer[str]
+    queues: bool
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., until: _Optional[int] = ..., positions_in: _Optional[_Iterable[str]] = ..., queues: bool = ..., **kwargs) -> None: ...
 
 class MirrorComparison(_message.Message):
-    __slots__ = ("next", "until", "equal_records", "removed_records", "difference")
+    __slots__ = ("next", "until", "equal_records", "removed_records", "difference", "equal_states", "different_states", "skipped_states")
     NEXT_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
     EQUAL_RECORDS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     DIFFERENCE_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_STATES_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENT_STATES_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_STATES_FIELD_NUMBER: _ClassVar[int]
     next: int
     until: int
     equal_records: int
     removed_records: int
     difference: str
-    def __init__(self, next: _Optional[int] = ..., until: _Optional[int] = ..., equal_records: _Optional[int] = ..., removed_records: _Optional[int] = ..., difference: _Optional[str] = ...) -> None: ...
+    equal_states: int
+    different_states: _containers.RepeatedScalarFieldContainer[str]
+    skipped_states: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, next: _Optional[int] = ..., until: _Optional[int] = ..., equal_records: _Optional[int] = ..., removed_records: _Optional[int] = ..., difference: _Optional[str] = ..., equal_states: _Optional[int] = ..., different_states: _Optional[_Iterable[str]] = ..., skipped_states: _Optional[_Iterable[str]] = ...) -> None: ...

@@ -232,9 +232,9 @@ fn if_stable(
         let message = "a transaction that has not ended commits an offset for the partition; try again";
         return Err(Subject::UnstableOffset.with(ApiError::new(ErrorCode::TransactionEnding, message)));
     }
-    Ok(offset.map(|CommittedOffset { offset, leader_epoch, metadata, .. }| GroupOffset {
-        offset: offset.to_wire(),
-        leader_epoch,
-        metadata,
+    Ok(offset.map(|committed| GroupOffset {
+        offset: committed.offset.to_wire(),
+        leader_epoch: committed.shown_epoch(),
+        metadata: committed.metadata,
     }))
 }

@@ -86,7 +86,7 @@ impl Client {
             let starts: BTreeMap<_, _> = given.filter_map(|(at, (_, start))| Some((at?, *start))).collect();
             let alter = async {
                 let group = self.share_coordinator(ACTION, Read, group).await?;
-                let results = group.restart_share(starts).await.map_err(of_group)?;
+                let results = group.reset_share(starts).await.map_err(of_group)?;
                 Ok(results_of(located, &mut |at| Ok(result_for(at, &results)?)))
             };
             let altered: Result<PartitionResults<()>, Rejection> = alter.await;

@@ -333,7 +333,7 @@ async fn fill(node: &Client) -> TopicId {
     node.set_policy(v1::Policy { vhost, name, definition, ..Default::default() }).await.unwrap();
     node.prepare_job(TOPIC, GROUP).await.unwrap();
     let offsets = vec![v1::OffsetCommit { topic: TOPIC.to_owned(), ..Default::default() }];
-    let commit = v1::CommitOffsetsRequest { group: GROUP.to_owned(), offsets };
+    let commit = v1::CommitOffsetsRequest { group: GROUP.to_owned(), offsets, of_share_group: false };
     node.commit_offsets(commit).await.unwrap();
     node.init_transactions("secret-transaction", 60_000, None).await.unwrap();
     node.topic_view(TOPIC).unwrap().id()

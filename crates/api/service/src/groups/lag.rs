@@ -34,17 +34,17 @@ pub(crate) struct GroupLag {
 
 /// The lag of a reader in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Lag {
+pub(crate) struct Lag {
     /// The offsets that the partition holds.
     pub(super) range: OffsetRange,
-    pub(super) records: u64,
+    pub(crate) records: u64,
     pub(super) ms: Option<u64>,
 }
 
 impl Service {
     /// Returns the lag of a reader whose next record is at `next`; a reader without an offset starts at the first
     /// record. Returns `None` when the partition's leader does not answer.
-    pub(super) async fn lag_of(&self, at: TopicPartition, next: Option<Offset>) -> Option<Lag> {
+    pub(crate) async fn lag_of(&self, at: TopicPartition, next: Option<Offset>) -> Option<Lag> {
         // The search for a missing leader would take seconds, for each partition.
         timeout(LOOKUP_TIMEOUT, self.look_up_lag(at, next)).await.ok()?
     }

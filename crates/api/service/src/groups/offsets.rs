@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_broker::router::RouteError;
 use highwater_groups::consumer::command::{CommitOffsets, NewOffset, Refused};
-use highwater_groups::consumer::{Answer, Command, GroupId};
+use highwater_groups::consumer::{Answer, Command, CommittedOffset, GroupId};
 use highwater_proto::{methods, v1};
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
 
-use super::mismatched;
+use super::{CoordinatedGroup, mismatched};
 use crate::Service;
 use crate::convert::END;
 use crate::error::{ApiError, Result};
@@ -21,7 +21,16 @@ impl Service {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of(group).await?;
         let offsets = &request.offsets;
-        let commit = |handle: CoordinatorHandle| async move { self.commit_local(&handle, group, offsets).await };
+        let of_share_group = request.of_share_group;
+        if of_share_group && !self.is_of_cluster() {
+            return Err(ApiError::invalid("of_share_group is only for nodes; use kafka-share-groups.sh"));
+        }
+        let commit = |handle: CoordinatorHandle| async move {
+            match of_share_group {
+                true => Box::pin(self.restart_local(handle, group, offsets)).await,
+                false => self.commit_local(&handle, group, offsets).await,
+            }
+        };
         self.at_coordinator(id, methods::COMMIT_OFFSETS, &request, commit).await
     }
 
@@ -37,6 +46,24 @@ impl Service {
             Ok(v1::DeleteOffsetsResponse { refused: kept.into_iter().map(|one| self.refused(one)).collect() })
         };
         self.at_coordinator(id, methods::DELETE_OFFSETS, &request, delete).await
+    }
+
+    /// Starts the queues of a share group at the offsets that a mirror has read.
+    async fn restart_local(
+        &self,
+        handle: CoordinatorHandle,
+        group: &GroupId,
+        commits: &[v1::OffsetCommit],
+    ) -> Result<v1::CommitOffsetsResponse> {
+        let mut starts = BTreeMap::new();
+        for commit in commits {
+            starts.insert(self.client_partition(&commit.topic, commit.partition)?, commit.offset);
+        }
+        // The partitions may be on a third node.
+        let service = self.clone().into_entry_node();
+        let group = CoordinatedGroup { service: &service, handle, id: group.clone() };
+        group.restart_share(starts).await?.into_values().collect::<Result<()>>()?;
+        Ok(v1::CommitOffsetsResponse::default())
     }
 
     async fn commit_local(
@@ -111,7 +138,7 @@ impl Service {
             };
             return Err(ApiError { valid: range, ..ApiError::new(ErrorCode::OffsetOutOfRange, message) });
         };
-        let leader_epoch = commit.leader_epoch.filter(|epoch| *epoch >= 0).map(LeaderEpoch::new);
+        let leader_epoch = commit.leader_epoch.and_then(CommittedOffset::stored_epoch);
         Ok((at, NewOffset { offset, leader_epoch, metadata: commit.metadata.clone() }))
     }
 

@@ -1,15 +1,11 @@
 //! The requests that create, change and delete mirrors.
 
-use highwater_metadata::mirror::{
-    Action, Mirror, MirrorCommand, MirrorConfig, Patterns, SourceLogin, SourceTopic, Steering,
-};
-use highwater_metadata::{Command, CommandError, Context, MetadataRecord, decide};
+use highwater_metadata::mirror::{Action, Mirror, MirrorCommand, MirrorConfig, Patterns, SourceLogin, Steering};
+use highwater_metadata::{Command, CommandError, Context, MetadataImage, MetadataRecord, decide};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, FeatureLevel, TopicId, TopicName};
 
-use super::link::Link;
-use super::survey::{KnownSettings, Selection, Survey, omission};
-use super::{Bound, SourceError, SourceResult, findings, standby, status};
+use super::{SourceError, findings};
 use crate::login::Login;
 use crate::{ApiError, Result, Service};
 
@@ -19,7 +15,7 @@ impl Service {
         let mut mirror = Mirror { name: request.name, config, is_standby: request.standby, ..Mirror::default() };
         self.check_administrator("create a mirror")?;
         self.decide_mirror(&mirror.name, MirrorCommand::Create(Box::new(mirror.clone())))?;
-        let plan = Box::pin(self.plan(&mut mirror)).await.map_err(refusal)?;
+        let plan = Box::pin(self.plan(&mut mirror, request.validate_only)).await.map_err(refusal)?;
         if !request.validate_only {
             self.change_mirror(&mirror.name.clone(), MirrorCommand::Create(Box::new(mirror))).await?;
         }
@@ -32,7 +28,7 @@ impl Service {
         mirror.config = with_settings(mirror.config, request.settings);
         let command = MirrorCommand::Configure(Box::new(mirror.config.clone()));
         self.decide_mirror(&request.name, command.clone())?;
-        let plan = Box::pin(self.plan(&mut mirror)).await.map_err(refusal)?;
+        let plan = Box::pin(self.plan(&mut mirror, request.validate_only)).await.map_err(refusal)?;
         if !request.validate_only {
             self.change_mirror(&request.name, command).await?;
         }
@@ -64,14 +60,25 @@ impl Service {
             MetadataRecord::TopicMirrored { topic, .. } => Some(image.topic_by_id(*topic)?.name.to_string()),
             _ => None,
         };
+        let mut answer =
+            v1::SteerMirrorResponse { topics: records.iter().filter_map(name).collect(), waits_for: Vec::new() };
+        if action == Action::Promote {
+            let mut begun = MetadataImage::clone(&image);
+            records.iter().for_each(|record| begun.replay(record));
+            // The checks concern all groups, also those that the user may not see.
+            let node = self.as_node();
+            if !request.accept_loss {
+                Box::pin(node.check_still_deleted(&begun, &request.name)).await?;
+            }
+            match request.validate_only {
+                true => answer.waits_for = Box::pin(node.rehearse_promotion(&begun, &request.name)).await?,
+                false => Box::pin(node.check_readers(&begun, &request.name)).await?,
+            }
+        }
         if !request.validate_only {
             self.change_mirror(&request.name, command).await?;
-        } else if action == Action::Promote {
-            // A promotion needs the source, so its dry run fails without it.
-            let mut mirror = Mirror::clone(&*self.mirror(&request.name)?);
-            Box::pin(self.plan(&mut mirror)).await.map_err(refusal)?;
         }
-        Ok(v1::SteerMirrorResponse { topics: records.iter().filter_map(name).collect() })
+        Ok(answer)
     }
 
     pub(super) fn mirror(&self, name: &str) -> Result<std::sync::Arc<Mirror>> {
@@ -104,80 +111,6 @@ impl Service {
         let decision = decide(&self.router.image(), &Command::Mirror { name: name.to_owned(), command }, &context);
         Ok(decision.map_err(|error| refused(&error))?.records)
     }
-
-    /// Asks the source what a mirror would copy, and completes a new mirror by the answers.
-    async fn plan(&self, mirror: &mut Mirror) -> SourceResult<v1::MirrorPlan> {
-        let (link, image) = (Link::new(self.mirrors.dialer.get().cloned(), mirror), self.router.image());
-        let (layout, address) = link.layout(None).await?;
-        if image.cluster().is_some_and(|own| own.to_string() == layout.cluster) {
-            return Err(super::Trouble::Invalid.with(format!("{address} belongs to this cluster")));
-        }
-        mirror.source_cluster.clone_from(&layout.cluster);
-        let (mut plan, mut replaced) = (v1::MirrorPlan::default(), Vec::new());
-        if mirror.is_standby {
-            let source = standby::definitions(&link, &address, None).await?.unwrap_or_default();
-            (replaced, mirror.own_users) =
-                image.users().map(|user| user.name.clone()).partition(|it| source.user(it).is_some());
-            plan.acls = source.rules().len() as u64;
-        }
-        let survey = Survey { link: &link, mirror, image: &image, layout: &layout, address: &address };
-        let (topics, omissions) = survey.topics(&mut KnownSettings::new(), self.audit.topic()).await?;
-        let (rules, omitted_rules) = survey.rules().await?;
-        plan.omissions = [omissions, omitted_rules].concat();
-        let is_new = image.mirror(&mirror.name).is_none();
-        let reason = "its password and its rights here are replaced by those at the source";
-        let replaced = replaced.into_iter().filter(|_| is_new);
-        plan.omissions.extend(replaced.map(|user| omission("user", user, reason)));
-        plan.acls += rules.map_or(0, |rules| rules.len() as u64);
-        for (_, groups) in survey.groups().await {
-            plan.groups.extend(groups?.iter().map(|group| link.cleaned(group)));
-        }
-        plan.groups.sort();
-        let names: Vec<_> = layout.topics.keys().cloned().collect();
-        plan.omissions.extend(unmatched("topic", &mirror.config.topics, &names));
-        // An administrator sees all groups.
-        if !mirror.is_standby || !mirror.config.groups.included.is_empty() {
-            plan.omissions.extend(unmatched("group", &mirror.config.groups, &plan.groups));
-        }
-        plan.topics = measure(&survey, &topics).await;
-        Ok(plan)
-    }
-}
-
-/// Lists the patterns that select nothing. A source does not show what the login may not describe.
-fn unmatched(kind: &str, patterns: &Patterns, names: &[String]) -> Vec<v1::MirrorOmission> {
-    let unless = if kind == "group" { " whose coordinator is up" } else { "" };
-    let (all, reason) =
-        (["*".to_owned()], format!("the source has no such {kind}{unless}, or the login may not describe it"));
-    let included = if patterns.included.is_empty() { &all[..] } else { &patterns.included };
-    let selects_nothing = |pattern: &&String| {
-        let selection = Selection::of(&Patterns { included: vec![String::clone(pattern)], excluded: Vec::new() });
-        !names.iter().any(|name| selection.has(name))
-    };
-    included.iter().filter(selects_nothing).map(|pattern| omission(kind, pattern, &reason)).collect()
-}
-
-async fn measure(survey: &Survey<'_>, topics: &[SourceTopic]) -> Vec<v1::PlannedTopic> {
-    let mut located = Vec::new();
-    for topic in topics {
-        located.extend((0..topic.partitions).map(|number| survey.layout.locate(topic.name.as_str(), topic.id, number)));
-    }
-    let (starts, ends) =
-        (survey.link.offsets(Bound::Start, &located).await, survey.link.offsets(Bound::End, &located).await);
-    let mut counts = starts.into_iter().zip(ends).map(|(start, end)| Some(end.ok()?.records_since(start.ok()?)));
-    let mut sizes =
-        survey.link.at_leaders(&located, |broker, places| broker.sizes(places)).await.into_iter().map(Result::ok);
-    // An unknown value must not leave the rest of its topic to the next one.
-    let sum = |values: &mut dyn Iterator<Item = Option<u64>>, count: u32| {
-        status::sum(Vec::from_iter(values.take(count as usize)).into_iter())
-    };
-    let planned = |topic: &SourceTopic| v1::PlannedTopic {
-        name: topic.name.to_string(),
-        partitions: topic.partitions,
-        records: sum(&mut counts, topic.partitions),
-        bytes: sum(&mut sizes, topic.partitions),
-    };
-    topics.iter().map(planned).collect()
 }
 
 fn with_settings(mut config: MirrorConfig, settings: Option<v1::MirrorSettings>) -> MirrorConfig {

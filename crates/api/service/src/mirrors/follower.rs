@@ -5,19 +5,22 @@
 
 mod positions;
 mod promotion;
+mod rehearsal;
 mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{Mirror, MirrorCommand, Phase, Stage};
 use highwater_proto::v1;
-use highwater_types::{LogIndex, Offset, TopicName};
+use highwater_types::{FeatureLevel, LogIndex, Offset, TopicName};
 use tokio::time::{Instant, sleep};
 
 use self::positions::Positions;
 pub(super) use self::promotion::open_topics;
+use super::groups::{Found, Promoted};
+use super::held::copy_ends;
 use super::survey::{KnownSettings, Survey};
 use super::uptime::Uptime;
 use super::{Bound, SourceError, SourceResult};
@@ -88,7 +91,13 @@ struct Follower {
     source: Option<MetadataImage>,
     /// The revisions of both clusters for which the definitions were last made equal.
     defined: Option<[Option<LogIndex>; 2]>,
+    /// The queues that the source has deleted, and what has to be copied before they are deleted here.
+    discards: Option<topics::Discards>,
     positions: Positions,
+    /// The settings of groups that are left out; `None` until the others are copied.
+    omitted_settings: Option<Vec<v1::MirrorOmission>>,
+    /// The members that read the topics of a promotion at the source.
+    readers: Option<String>,
     /// The ends at the source in the last round of a promotion, and since when it has had them.
     quiet: Option<(Ends, Uptime)>,
 }
@@ -139,7 +148,7 @@ impl Follower {
         let (layout, address) = link.layout(None).await?;
         let survey = Survey { link: &link, mirror, image, layout: &layout, address: &address };
         // The ends come first, so that the positions and definitions are at least as new.
-        self.report.source_ends = read_ends(&survey).await;
+        self.report.source_ends = read_ends(&survey, &names_of(&survey, |stage| stage != Stage::Copying)).await;
         if !mirror.phase.follows() && !stages.iter().any(|stage| stage.copies()) {
             return Ok(());
         }
@@ -152,8 +161,8 @@ impl Follower {
         let rules = if is_slow { self.follow_rules(service, &survey).await } else { Ok(()) };
         self.report.omissions.extend(self.omitted_rules.iter().cloned());
         let status = service.mirror_status(&mirror.name).await?;
-        let positions = Box::pin(self.positions.follow(service, &survey, &status, is_promoting)).await;
-        (self.report.groups, self.report.split_groups) = self.positions.groups(Uptime::now(&service.clock));
+        let promoted = is_promoting.then(|| names_of(&survey, |stage| stage == Stage::Promoting));
+        let positions = Box::pin(self.follow_groups(service, &survey, &status, promoted.as_ref(), is_slow)).await;
         let result = topics.and(rules).and(positions);
         match is_promoting {
             true => self.promote(service, &survey, &status, result).await,
@@ -164,11 +173,51 @@ impl Follower {
         }
     }
 
+    async fn follow_groups(
+        &mut self,
+        service: &Service,
+        survey: &Survey<'_>,
+        status: &v1::Mirror,
+        promoted: Option<&Promoted>,
+        is_slow: bool,
+    ) -> SourceResult<()> {
+        let began = Uptime::now(&service.clock);
+        let groups = survey.read_groups(service, self.positions.followed(), promoted).await;
+        self.readers = promoted.and_then(|topics| survey.readers(&groups, topics));
+        let has_new = groups.iter().flatten().any(|found| !self.positions.knows(&found.group.name));
+        let mut settings = Ok(());
+        if is_slow || has_new || self.omitted_settings.is_none() {
+            self.omitted_settings = None;
+            settings = self.follow_group_settings(service, survey, &groups).await;
+        }
+        let ends = copy_ends(status);
+        let positions = self.positions.follow(service, survey, groups, &ends, began, promoted.is_some()).await;
+        (self.report.groups, self.report.split_groups) = self.positions.groups(Uptime::now(&service.clock));
+        self.report.omissions.extend(self.omitted_settings.iter().flatten().cloned());
+        self.report.omissions.extend(self.positions.omissions());
+        positions.and(settings)
+    }
+
+    async fn follow_group_settings(
+        &mut self,
+        service: &Service,
+        survey: &Survey<'_>,
+        found: &[SourceResult<Found>],
+    ) -> SourceResult<()> {
+        let (groups, omissions) = survey.group_settings(found).await?;
+        if groups != survey.mirror.groups {
+            service.require(FeatureLevel::MIRRORED_CONSUMERS, "a mirrored share group or group setting")?;
+            service.change_mirror(&survey.mirror.name, MirrorCommand::SetGroups { groups }).await?;
+        }
+        self.omitted_settings = Some(omissions);
+        Ok(())
+    }
+
     async fn follow_rules(&mut self, service: &Service, survey: &Survey<'_>) -> SourceResult<()> {
         let rules;
         (rules, self.omitted_rules) = survey.rules().await?;
         let (Survey { mirror, image, .. }, Some(rules)) = (survey, rules) else { return Ok(()) };
-        let wanted: std::collections::BTreeSet<_> = rules.iter().collect();
+        let wanted: BTreeSet<_> = rules.iter().collect();
         if !rules.iter().all(|rule| image.rules().contains(rule))
             || !mirror.rules.iter().all(|rule| wanted.contains(rule))
         {
@@ -178,8 +227,14 @@ impl Follower {
     }
 }
 
-async fn read_ends(survey: &Survey<'_>) -> Ends {
-    let topics = survey.image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| copy.stage != Stage::Copying);
+fn names_of(survey: &Survey<'_>, is_wanted: fn(Stage) -> bool) -> BTreeSet<String> {
+    let topics = survey.image.mirrored_topics(&survey.mirror.name).filter(|(_, copy)| is_wanted(copy.stage));
+    topics.map(|(topic, _)| topic.name.to_string()).collect()
+}
+
+async fn read_ends(survey: &Survey<'_>, names: &BTreeSet<String>) -> Ends {
+    let topics =
+        survey.image.mirrored_topics(&survey.mirror.name).filter(|(topic, _)| names.contains(topic.name.as_str()));
     let (topics, mut located): (Vec<_>, _) = (topics.collect(), Vec::new());
     for (topic, copy) in &topics {
         located.extend(

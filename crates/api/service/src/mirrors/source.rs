@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_types::{AccessRule, Offset, ProducerId, TopicId};
+use highwater_types::{AccessRule, Offset, ProducerId, Timestamp, TopicId};
 
 use super::{SourceLogin, SourceSetting};
 
@@ -45,10 +45,20 @@ pub trait Broker: Debug + Send {
     fn settings<'a>(&'a mut self, topics: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>>;
 
     /// Lists the groups that this broker coordinates.
-    fn groups(&mut self) -> SourceCall<'_, Vec<String>>;
+    fn groups(&mut self) -> SourceCall<'_, Vec<SourceGroup>>;
 
-    /// Returns the committed positions of such a group. With `needs_stable`, fails while a transaction replaces one.
-    fn positions<'a>(&'a mut self, group: &'a str, needs_stable: bool) -> SourceCall<'a, SourceResult<Vec<Position>>>;
+    /// Returns the members of such a group.
+    fn members<'a>(&'a mut self, group: &'a SourceGroup) -> SourceCall<'a, SourceResult<Vec<SourceMember>>>;
+
+    /// Returns the settings of any groups; none if the source has no such thing.
+    fn group_settings<'a>(&'a mut self, groups: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>>;
+
+    /// Returns the committed positions of a coordinated group. With `needs_stable`, fails while a transaction replaces one.
+    fn positions<'a>(
+        &'a mut self,
+        group: &'a SourceGroup,
+        needs_stable: bool,
+    ) -> SourceCall<'a, SourceResult<Vec<Position>>>;
 
     /// Lists the rules about permissions, and describes those that no rule here can express.
     fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>>;
@@ -140,6 +150,8 @@ pub enum Bound {
     Start,
     /// The high watermark.
     End,
+    /// The first record with at least this timestamp. The answer lacks a partition that has none.
+    After(Timestamp),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -161,7 +173,22 @@ pub struct Fetched {
     pub aborted: Vec<(Offset, ProducerId)>,
 }
 
-/// The committed offset of a group in a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SourceGroup {
+    pub name: String,
+    pub is_share: bool,
+    /// `None` if the list does not tell.
+    pub has_members: Option<bool>,
+}
+
+/// A member of a group. What the source does not tell is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SourceMember {
+    pub host: String,
+    pub topics: Vec<String>,
+}
+
+/// The committed offset of a group in a partition, or the offset below which a share group has finished all records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Position {
     pub topic: String,
@@ -169,6 +196,8 @@ pub struct Position {
     pub offset: Offset,
     /// The text that the reader has attached.
     pub metadata: String,
+    /// How many later records a share group has not finished. A source does not tell which.
+    pub unfinished: Option<u64>,
 }
 
 fn moved(what: &str) -> SourceError {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
 use highwater_metadata::mirror::{Mirror, Patterns, SourceTopic, TakenSettings};
 use highwater_metadata::{MetadataImage, is_internal};
 use highwater_proto::v1;
@@ -13,8 +12,8 @@ use wildmatch::WildMatch;
 use super::link::Link;
 use super::{Layout, SourceResult, Trouble};
 
-/// The most topics whose settings are asked for in one request.
-const DESCRIBED_MAX: usize = 256;
+/// The most topics or groups whose settings are asked for in one request.
+pub(super) const DESCRIBED_MAX: usize = 256;
 
 pub(super) struct Selection(Vec<WildMatch>, Vec<WildMatch>);
 
@@ -155,14 +154,5 @@ impl Survey<'_> {
         let reason = "the source does not give out passwords; create it with 'highwater user create'";
         omissions.extend(self.image.missing_users(&rules).into_iter().map(|user| omission("user", user, reason)));
         Ok((Some(rules), omissions))
-    }
-
-    /// Returns the selected groups of each broker.
-    pub(super) async fn groups(&self) -> Vec<(&String, SourceResult<Vec<String>>)> {
-        let (selection, brokers) = (Selection::of(&self.mirror.config.groups), self.layout.brokers.values());
-        let calls: Vec<_> =
-            brokers.clone().map(|address| self.link.call(address, &(), |broker, ()| broker.groups())).collect();
-        let selected = |groups: Vec<String>| groups.into_iter().filter(|group| selection.has(group)).collect();
-        brokers.zip(join_all(calls).await.into_iter().map(|groups| groups.map(selected))).collect()
     }
 }

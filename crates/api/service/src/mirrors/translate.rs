@@ -90,6 +90,10 @@ pub(super) fn stored(fetched: &Fetched, from: Offset) -> Result<Vec<Stored>, Str
     waiting.sort_unstable_by(|one, other| other.cmp(one));
     let mut aborting = BTreeSet::new();
     while let Some(batch) = next_batch(&mut rest) {
+        // A message in an old format can be shorter than the header of a batch.
+        if let Some(magic @ 0..2) = batch.get(HEAD_BYTES - 1).map(|byte| byte.cast_signed()) {
+            return Err(unreadable(end.max(from), &BatchError::UnknownMagic { magic }));
+        }
         let header = BatchHeader::read(&batch).map_err(|error| unreadable(end.max(from), &error))?;
         if header.base_offset < end {
             return Err(format!("the source has sent offset {} twice or out of order", header.base_offset));

@@ -1,5 +1,7 @@
 //! Compares the records of a copy with those of its source, a part at a time.
 
+mod states;
+
 use std::cmp::Ordering;
 use std::time::Duration;
 
@@ -23,7 +25,10 @@ impl Service {
         &self,
         request: v1::ReadMirrorComparisonRequest,
     ) -> Result<v1::MirrorComparison> {
-        self.mirror(&request.name)?;
+        let mirror = self.mirror(&request.name)?;
+        if !request.positions_in.is_empty() {
+            return Box::pin(self.compare_positions(&mirror, &request.positions_in)).await;
+        }
         let id = self.partition_id(&request.topic, request.partition)?;
         let local = || Box::pin(self.compare_here(&request));
         self.at_leader(id, self.may_ask_others(), methods::READ_MIRROR_COMPARISON, &request, local).await
@@ -35,6 +40,9 @@ impl Service {
         let copy =
             copy.ok_or_else(|| ApiError::invalid(format!("mirror '{}' has no topic '{}'", mirror.name, topic.name)))?;
         let handle = self.led_partition(&request.topic, request.partition)?;
+        if request.queues {
+            return Box::pin(self.compare_queues(&mirror, &topic, request.partition)).await;
+        }
         let (marks, offset) = (handle.watermarks(), |value| Offset::new(value).unwrap_or(Offset::MAX));
         let end = copy.ends.get(request.partition as usize).map_or(marks.committed, |end| end.copied);
         let until = request.until.map_or(end, |until| offset(until).min(end));

@@ -84,6 +84,10 @@ impl Service {
             Some(cursor) => cursor.ranges,
             None => self.replay_ranges(&request, &mut done).await?,
         };
+        if !request.validate_only {
+            let topic = self.router.topic(&TopicName::new(&request.topic)?)?.id;
+            self.keep_from_mirror(topic, &request.group, true).await?;
+        }
         let rate = if request.validate_only { 0 } else { request.rate };
         let mut left = Some(request.messages_max).filter(|max| *max > 0).unwrap_or(u32::MAX);
         let limit = Some(Duration::from_millis(request.time_ms_max.into())).filter(|limit| !limit.is_zero());

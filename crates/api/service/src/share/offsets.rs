@@ -60,6 +60,15 @@ impl CoordinatedGroup<'_> {
         Ok(calls.buffered(CALLS_MAX).collect().await)
     }
 
+    /// Restarts a share group for an operator, whose offsets no mirror replaces afterwards.
+    pub(crate) async fn reset_share(&self, starts: BTreeMap<TopicPartition, i64>) -> Result<Results<()>> {
+        let topics: BTreeSet<TopicId> = starts.keys().map(|at| at.topic).collect();
+        for topic in topics {
+            self.service.keep_from_mirror(topic, self.id.as_str(), true).await?;
+        }
+        self.restart_share(starts).await
+    }
+
     /// Deletes the queues of a share group without members in one topic.
     pub(crate) async fn delete_share_offsets(&self, topic: &Topic) -> Result<()> {
         if !self.share_topics(true).await?.contains(&topic.id) {
@@ -75,6 +84,7 @@ impl CoordinatedGroup<'_> {
         let request =
             v1::DeleteQueueRequest { topic: topic.name.to_string(), group: self.id.to_string(), partition: None };
         unless_missing(self.service.delete_group_only(request).await)?;
+        self.service.keep_from_mirror(topic.id, self.id.as_str(), false).await?;
         self.ask_share(Request::RemoveTopics(vec![topic.id])).await.map(drop)
     }
 

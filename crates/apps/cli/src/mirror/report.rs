@@ -12,6 +12,7 @@ row! {
     pub(super) struct PlanRow(plan: MirrorPlan) {
         topics: Vec<PlannedRow> = plan.topics.into_iter().map(PlannedRow::new).collect(),
         groups: Vec<String> = plan.groups,
+        share_groups: Vec<String> = plan.share_groups,
         acls: u64 = plan.acls,
         omissions: Vec<OmissionRow> = plan.omissions.into_iter().map(OmissionRow::new).collect(),
     }
@@ -118,7 +119,13 @@ impl Report for PlanRow {
         let total = total.map_or_else(|| "of unknown size".to_owned(), |bytes| format!("with {}", size(bytes)));
         let (topics, groups) = (count(self.topics.len(), "topic"), count(self.groups.len(), "group"));
         let summary = format!("{topics} {total}, {groups}, {}\n", count(self.acls, "ACL"));
-        let parts = [Table::new(["TOPIC", "PARTITIONS", "RECORDS", "SIZE"]).rows(rows).render(page), summary];
+        let mut parts = vec![Table::new(["TOPIC", "PARTITIONS", "RECORDS", "SIZE"]).rows(rows).render(page)];
+        if !self.groups.is_empty() {
+            let rows =
+                self.groups.iter().map(|it| (it, if self.share_groups.contains(it) { "share" } else { "consumer" }));
+            parts.push(Table::new(["GROUP", "KIND"]).rows(rows).render(page));
+        }
+        parts.push(summary);
         parts.into_iter().chain(omitted(&self.omissions, page)).collect::<Vec<_>>().join("\n")
     }
 }

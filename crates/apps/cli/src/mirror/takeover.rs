@@ -1,22 +1,18 @@
-//! `highwater mirror verify|promote|failover`: the commands that run until the cluster has finished.
+//! `highwater mirror promote|failover`: the commands that run until the cluster has finished.
 
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Admin, Mirror, MirrorAction, MirrorComparison, MirroredPartition};
-use serde_json::json;
+use highwater_client::{Admin, Mirror, MirrorAction, MirroredPartition};
 
 use super::Selection;
 use super::report::{Status, lag};
 use crate::console::remark;
 use crate::error::CliError;
-use crate::output::OutputArgs;
 use crate::signals::Signals;
 use crate::text::{count, parse_duration};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// For how long the dry run of a promotion watches the source for writes.
-const WATCH_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct TakeoverArgs {
@@ -56,16 +52,17 @@ impl TakeoverArgs {
     pub(super) async fn run(&self, admin: &Admin, action: MirrorAction, accept_loss: bool) -> Result<(), CliError> {
         let Selection { name, topics, dry_run, output } = &self.selection;
         let (before, mut signals) = (self.selected(admin).await?, Signals::listen()?);
-        let changed = admin.steer_mirror(name, action, topics, accept_loss, *dry_run).await?;
-        if *dry_run || action == MirrorAction::FailOver {
-            let (verb, topics) = (if *dry_run { "would open" } else { "opening" }, count(changed.len(), "topic"));
-            let when = if action == MirrorAction::Promote { " once the source is quiet and all is copied" } else { "" };
-            remark(format_args!("{verb} {topics}{when}; the copy is {} behind", lag(before.lag_ms)));
+        if *dry_run && action == MirrorAction::Promote {
+            signals.interrupt(self.rehearse(admin, accept_loss, &before)).await?;
+        } else {
+            let changed = admin.steer_mirror(name, action, topics, accept_loss, *dry_run).await?;
+            if action == MirrorAction::FailOver {
+                let verb = if *dry_run { "would open" } else { "opening" };
+                let topics = count(changed.len(), "topic");
+                remark(format_args!("{verb} {topics}; the copy is {} behind", lag(before.lag_ms)));
+            }
         }
         if *dry_run {
-            if action == MirrorAction::Promote {
-                signals.interrupt(self.name_written_topics(admin, &before)).await?;
-            }
             return output.print(&Status::new(before, true));
         }
         let waited = signals.interrupt(self.wait(admin, &["promoting", "opening"]));
@@ -98,14 +95,14 @@ impl TakeoverArgs {
         output.print(&Status::new(after, action == MirrorAction::FailOver))
     }
 
-    async fn name_written_topics(&self, admin: &Admin, before: &Mirror) -> Result<(), CliError> {
-        tokio::time::sleep(WATCH_TIME).await;
-        for topic in self.selected(admin).await?.topics {
-            let mut pairs = topic.partitions.iter().zip(partitions_of(before, &topic.name));
-            if pairs.any(|(now, then)| then.source_end.is_some() && now.source_end > then.source_end) {
-                remark(format_args!("producers still write to topic '{}' at the source", topic.name));
-            }
-        }
+    async fn rehearse(&self, admin: &Admin, accept_loss: bool, before: &Mirror) -> Result<(), CliError> {
+        let check = admin.check_promotion(&self.selection.name, &self.selection.topics, accept_loss).await?;
+        let topics = count(check.topics.len(), "topic");
+        let lag = lag(before.lag_ms);
+        remark(format_args!(
+            "would open {topics} once the source is quiet and all is copied; the copy is {lag} behind"
+        ));
+        check.waits_for.iter().for_each(|what| remark(format_args!("would wait for {what}")));
         Ok(())
     }
 
@@ -133,52 +130,6 @@ impl TakeoverArgs {
                 remark(format_args!("waiting for {}", mirror.waits_for));
                 said = mirror.waits_for;
             }
-        }
-    }
-}
-
-pub(super) async fn verify(admin: &Admin, name: &str, named: &[String], output: OutputArgs) -> Result<(), CliError> {
-    let (mirror, mut equal, mut removed, mut differences) = (status(admin, name).await?, 0, 0, Vec::new());
-    if let Some(unknown) = named.iter().find(|named| mirror.topics.iter().all(|topic| topic.name != **named)) {
-        return Err(CliError::NotThere(format!("mirror '{name}' has no topic '{unknown}'")));
-    }
-    for topic in mirror.topics.iter().filter(|topic| named.is_empty() || named.contains(&topic.name)) {
-        if topic.state == "failed-over" && named.is_empty() {
-            remark(format_args!("topic '{}' has failed over, and is compared only if it is named", topic.name));
-            continue;
-        }
-        if topic.state == "failed" {
-            differences
-                .push(format!("topic '{}' is no longer copied; see 'highwater mirror status {name}'", topic.name));
-        }
-        if let Some(missing) = topic.lag_records.filter(|missing| *missing > 0) {
-            remark(format_args!(
-                "topic '{}' is {} behind; only the copied ones are compared",
-                topic.name,
-                count(missing, "record")
-            ));
-        } else if topic.lag_records.is_none() && topic.state == "copying" {
-            remark(format_args!("the lag of topic '{}' is unknown; only the copied records are compared", topic.name));
-        }
-        for number in topic.partitions.iter().map(|partition| partition.partition) {
-            let mut last: Option<MirrorComparison> = None;
-            while last.as_ref().is_none_or(|last| last.next < last.until) {
-                let part = admin.compare_mirror(name, &topic.name, number, last.as_ref()).await?;
-                (equal, removed) = (equal + part.equal_records, removed + part.removed_records);
-                if !part.difference.is_empty() {
-                    differences.push(format!("partition {number} of topic '{}': {}", topic.name, part.difference));
-                }
-                last = Some(part);
-            }
-        }
-    }
-    mirror.problems.iter().for_each(|problem| remark(&problem.text));
-    let text = format!("equal records: {equal}; removed by compaction or consumers on one side: {removed}");
-    output.done(text, &json!({"equal_records": equal, "removed_records": removed, "differences": differences}))?;
-    match differences.is_empty() {
-        true => Ok(()),
-        false => {
-            Err(CliError::Incomplete(format!("the copy differs from its source:\n  {}", differences.join("\n  "))))
         }
     }
 }

@@ -139,7 +139,7 @@ impl Admin {
         offsets: Vec<CommitOffset>,
     ) -> Result<Vec<RefusedOffset>, RequestError> {
         let offsets = offsets.iter().map(CommitOffset::to_wire).collect();
-        let message = v1::CommitOffsetsRequest { group: group.to_owned(), offsets };
+        let message = v1::CommitOffsetsRequest { group: group.to_owned(), offsets, of_share_group: false };
         self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.refused).await
     }
 

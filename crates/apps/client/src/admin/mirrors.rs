@@ -16,6 +16,8 @@ pub struct MirrorPlan {
     pub topics: Vec<PlannedTopic>,
     /// The groups whose positions are copied.
     pub groups: Vec<String>,
+    /// Those of them that are share groups.
+    pub share_groups: Vec<String>,
     /// The number of rules.
     pub acls: u64,
     /// What is not taken over.
@@ -40,7 +42,7 @@ pub struct PlannedTopic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MirrorOmission {
-    /// `topic`, `setting`, `user`, `acl` or `audit`.
+    /// `topic`, `setting`, `user`, `acl`, `audit`, `group`, `records` or `other`.
     pub kind: String,
     /// Its name.
     pub name: String,
@@ -138,11 +140,30 @@ pub struct MirrorComparison {
     pub removed_records: u64,
     /// The first difference; empty for none.
     pub difference: String,
+    /// The number of equal positions or queues; `None` if they were not compared.
+    pub equal_states: Option<u64>,
+    /// Those that differ now. Each text stays the same for as long as both sides do.
+    pub different_states: Vec<String>,
+    /// Those that are not compared, each with the reason.
+    pub skipped_states: Vec<String>,
+}
+
+/// The result of the dry run of a promotion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PromotionCheck {
+    /// The topics that it would open.
+    pub topics: Vec<String>,
+    /// What it would wait for now.
+    pub waits_for: Vec<String>,
 }
 
 wire_structs! {
+    SteerMirrorResponse => PromotionCheck {
+        topics, waits_for,
+    }
     MirrorPlan => MirrorPlan {
-        topics, groups, acls, omissions,
+        topics, groups, share_groups, acls, omissions,
     }
     PlannedTopic => PlannedTopic {
         name, partitions, records, bytes,
@@ -164,7 +185,7 @@ wire_structs! {
         name, state, age_ms,
     }
     MirrorComparison => MirrorComparison {
-        next, until, equal_records, removed_records, difference,
+        next, until, equal_records, removed_records, difference, equal_states, different_states, skipped_states,
     }
 }
 
@@ -232,6 +253,64 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |answer| answer.topics).await
     }
 
+    /// Makes the checks of a promotion, and changes nothing.
+    ///
+    /// # Errors
+    /// Fails if the promotion would be refused or could not end, or if the request fails.
+    pub async fn check_promotion(
+        &self,
+        name: &str,
+        topics: &[String],
+        accept_loss: bool,
+    ) -> Result<PromotionCheck, RequestError> {
+        let message = v1::SteerMirrorRequest {
+            name: name.to_owned(),
+            action: MirrorAction::Promote.into(),
+            topics: topics.to_vec(),
+            accept_loss,
+            validate_only: true,
+        };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer).await
+    }
+
+    /// Compares the positions of all groups in one or more topics with those at the source.
+    ///
+    /// # Errors
+    /// Fails if the source cannot be read, or if the request fails.
+    pub async fn compare_mirrored_positions(
+        &self,
+        name: &str,
+        topics: &[String],
+    ) -> Result<MirrorComparison, RequestError> {
+        let message = v1::ReadMirrorComparisonRequest {
+            name: name.to_owned(),
+            topic: topics.first().cloned().unwrap_or_default(),
+            positions_in: topics.to_vec(),
+            ..Default::default()
+        };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer).await
+    }
+
+    /// Compares the queues of a standby in one partition with those at the source.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn compare_mirrored_queues(
+        &self,
+        name: &str,
+        topic: &str,
+        partition: u32,
+    ) -> Result<MirrorComparison, RequestError> {
+        let message = v1::ReadMirrorComparisonRequest {
+            name: name.to_owned(),
+            topic: topic.to_owned(),
+            partition,
+            queues: true,
+            ..Default::default()
+        };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer).await
+    }
+
     /// Returns the status of one mirror, or of all.
     ///
     /// # Errors
@@ -254,7 +333,14 @@ impl Admin {
     ) -> Result<MirrorComparison, RequestError> {
         let (name, topic, (from, until)) =
             (name.to_owned(), topic.to_owned(), after.map(|it| (it.next, it.until)).unzip());
-        let message = v1::ReadMirrorComparisonRequest { name, topic, partition, from: from.unwrap_or(0), until };
+        let message = v1::ReadMirrorComparisonRequest {
+            name,
+            topic,
+            partition,
+            from: from.unwrap_or(0),
+            until,
+            ..Default::default()
+        };
         self.call(RetryPolicy::Idempotent, message, |answer| answer).await
     }
 }

@@ -99,7 +99,7 @@ pub(super) async fn commit_offsets(
 ) -> Result<StatusCode> {
     let Commit { topic, partition, offset } = commit;
     let offsets = vec![v1::OffsetCommit { topic, partition, offset, ..Default::default() }];
-    let answer = client.commit_offsets(v1::CommitOffsetsRequest { group, offsets }).await?;
+    let answer = client.commit_offsets(v1::CommitOffsetsRequest { group, offsets, of_share_group: false }).await?;
     match answer.refused.into_iter().find_map(|refused| refused.error) {
         Some(error) => Err(ApiError::from_message(error).into()),
         None => Ok(StatusCode::NO_CONTENT),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_service::mirrors::{
-    Bound, Broker, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceError, SourceResult, SourceSetting,
-    TopicLayout, Trouble,
+    Bound, Broker, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceError, SourceGroup, SourceMember,
+    SourceResult, SourceSetting, TopicLayout, Trouble,
 };
 use highwater_types::{AccessRule, Offset, Operation, TopicId};
 
@@ -13,7 +13,7 @@ use super::checked;
 use super::connection::Connection;
 use crate::acls;
 use crate::api::Api;
-use crate::describe_configs::TOPIC;
+use crate::describe_configs::{GROUP, TOPIC};
 use crate::error::KafkaCode;
 use crate::wire::{Malformed, Reader, Writer};
 
@@ -52,45 +52,36 @@ impl Broker for Connection {
     }
 
     fn settings<'a>(&'a mut self, topics: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>> {
+        Box::pin(self.describe_settings(TOPIC, topics))
+    }
+
+    fn groups(&mut self) -> SourceCall<'_, Vec<SourceGroup>> {
+        Box::pin(self.list_groups())
+    }
+
+    fn members<'a>(&'a mut self, group: &'a SourceGroup) -> SourceCall<'a, SourceResult<Vec<SourceMember>>> {
+        Box::pin(self.describe_members(group))
+    }
+
+    fn group_settings<'a>(&'a mut self, groups: &'a [String]) -> SourceCall<'a, Vec<SourceResult<Vec<SourceSetting>>>> {
         Box::pin(async move {
-            let version = self.version(Api::DescribeConfigs, 1, 2)?;
-            let write = |body: &mut Writer| {
-                body.structs(topics, |body, topic| {
-                    body.i8(TOPIC);
-                    body.text(topic);
-                    body.null_array();
-                });
-                body.bool(false);
-            };
-            let mut found = self.call(Api::DescribeConfigs, version, write, read_settings).await?;
-            Ok(topics.iter().map(|topic| found.remove(topic).unwrap_or_else(|| Err(SourceError::lacking()))).collect())
+            // This version came with Kafka 4.0, as did the settings of groups.
+            if self.version(Api::ConsumerGroupDescribe, 1, i16::MAX).is_err() {
+                return Ok(vec![Ok(Vec::new()); groups.len()]);
+            }
+            self.describe_settings(GROUP, groups).await
         })
     }
 
-    fn groups(&mut self) -> SourceCall<'_, Vec<String>> {
-        Box::pin(async move {
-            let version = self.version(Api::ListGroups, 1, 2)?;
-            let read =
-                |body: &mut Reader| Ok((body.i32()?, body.i16()?, body.structs(|it| Ok((it.text()?, it.text()?)))?));
-            let (_throttle, code, groups) = self.call(Api::ListGroups, version, |_| (), read).await?;
-            // Other kinds of groups have no positions.
-            let readers = groups.into_iter().filter(|(_, kind)| !["share", "connect", "sr"].contains(&kind.as_str()));
-            checked(code).map(|()| readers.map(|(name, _)| name).collect())
-        })
-    }
-
-    fn positions<'a>(&'a mut self, group: &'a str, needs_stable: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
-        Box::pin(async move {
-            let version = self.version(Api::OffsetFetch, 5, 7)?;
-            let write = |body: &mut Writer| {
-                body.text(group);
-                body.null_array();
-                if version >= 7 {
-                    body.bool(needs_stable);
-                }
-            };
-            self.call(Api::OffsetFetch, version, write, read_positions).await
-        })
+    fn positions<'a>(
+        &'a mut self,
+        group: &'a SourceGroup,
+        needs_stable: bool,
+    ) -> SourceCall<'a, SourceResult<Vec<Position>>> {
+        match group.is_share {
+            true => Box::pin(self.share_offsets(&group.name)),
+            false => Box::pin(self.committed_offsets(&group.name, needs_stable)),
+        }
     }
 
     fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>> {
@@ -116,6 +107,26 @@ impl Broker for Connection {
             let (refusal, answer) = answer.map_err(needs)?;
             refusal.map_or(Ok(answer), |text| Err(Trouble::Login.with(text)))
         })
+    }
+}
+
+impl Connection {
+    async fn describe_settings(
+        &mut self,
+        kind: i8,
+        names: &[String],
+    ) -> SourceResult<Vec<SourceResult<Vec<SourceSetting>>>> {
+        let version = self.version(Api::DescribeConfigs, 1, 2)?;
+        let write = |body: &mut Writer| {
+            body.structs(names, |body, name| {
+                body.i8(kind);
+                body.text(name);
+                body.null_array();
+            });
+            body.bool(false);
+        };
+        let mut found = self.call(Api::DescribeConfigs, version, write, read_settings).await?;
+        Ok(names.iter().map(|name| found.remove(name).unwrap_or_else(|| Err(SourceError::lacking()))).collect())
     }
 }
 
@@ -176,35 +187,21 @@ fn read_layout(body: &mut Reader, version: i16) -> Result<Layout, Malformed> {
 fn read_settings(body: &mut Reader) -> Result<BTreeMap<String, SourceResult<Vec<SourceSetting>>>, Malformed> {
     let _throttle = body.i32()?;
     let topics = body.structs(|body| {
-        let (code, _message, _kind, topic) = (body.i16()?, body.nullable_text()?, body.i8()?, body.text()?);
+        let code = body.i16()?;
+        let _message = body.nullable_text()?;
+        let kind = body.i8()?;
+        let topic = body.text()?;
         let settings = body.structs(|body| {
-            let (name, value, _is_read_only, source, _is_secret) =
-                (body.text()?, body.nullable_text()?, body.bool()?, body.i8()?, body.bool()?);
+            let name = body.text()?;
+            let value = body.nullable_text()?;
+            // Highwater lists the limits of the node among the settings of a group, as read-only ones.
+            let is_of_node = body.bool()? && kind == GROUP;
+            let is_default = body.i8()? == DEFAULT || is_of_node;
+            let _is_secret = body.bool()?;
             let _synonyms = body.structs(|it| Ok((it.text()?, it.nullable_text()?, it.i8()?)))?;
-            Ok(value.map(|value| SourceSetting { name, value, is_default: source == DEFAULT }))
+            Ok(value.map(|value| SourceSetting { name, value, is_default }))
         })?;
         Ok((topic, checked(code).map(|()| settings.into_iter().flatten().collect())))
     })?;
     Ok(topics.into_iter().collect())
-}
-
-fn read_positions(body: &mut Reader) -> Result<SourceResult<Vec<Position>>, Malformed> {
-    let _throttle = body.i32()?;
-    let topics = body.topics(|it| Ok((it.i32()?, it.i64()?, it.i32()?, it.nullable_text()?, it.i16()?)))?;
-    let (mut positions, mut result) = (Vec::new(), checked(body.i16()?));
-    // No topic has a longer name, and each position gets a copy of it.
-    for (topic, partitions) in topics.into_iter().filter(|(topic, _)| topic.len() <= 249) {
-        for (number, offset, _epoch, metadata, code) in partitions {
-            result = result.and(checked(code));
-            if let (Ok(partition), Some(offset)) = (u32::try_from(number), Offset::from_wire(offset)) {
-                positions.push(Position {
-                    topic: topic.clone(),
-                    partition,
-                    offset,
-                    metadata: metadata.unwrap_or_default(),
-                });
-            }
-        }
-    }
-    Ok(result.map(|()| positions))
 }

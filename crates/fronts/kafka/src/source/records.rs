@@ -79,7 +79,11 @@ impl Connection {
                     body.structs(partitions, |body, (place, ())| {
                         body.i32(small(place.partition));
                         body.i32(place.epoch);
-                        body.i64(if bound == Bound::Start { -2 } else { -1 });
+                        body.i64(match bound {
+                            Bound::Start => -2,
+                            Bound::End => -1,
+                            Bound::After(time) => time.as_ms(),
+                        });
                     });
                 });
             },

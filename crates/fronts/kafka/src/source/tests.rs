@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use highwater_golden::hex;
 use highwater_net::Stream;
-use highwater_service::mirrors::{Bound, FetchLimits, Place};
+use highwater_service::mirrors::{Bound, FetchLimits, Place, SourceGroup};
 use highwater_types::Offset;
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -26,6 +26,7 @@ async fn ask(broker: &mut Connection, call: usize) -> SourceResult<usize> {
     let id = Some(highwater_types::TopicId::from_bytes([7; 16]));
     let (topic, place) = (["orders".to_owned()], Place { topic: "orders".to_owned(), id, partition: 0, epoch: 0 });
     let limits = FetchLimits { bytes: 1 << 20, wait: std::time::Duration::ZERO };
+    let group = SourceGroup { is_share: matches!(call, 9 | 10), ..SourceGroup::default() };
     Ok(match call {
         1 => broker.layout(None).await?.topics.get("orders").into_iter().flatten().count(),
         2 => good(&broker.offsets(Bound::End, &[place]).await?),
@@ -33,8 +34,10 @@ async fn ask(broker: &mut Connection, call: usize) -> SourceResult<usize> {
         4 => good(&broker.sizes(&[place]).await?),
         5 => good(&broker.settings(&topic).await?),
         6 => broker.groups().await?.len(),
-        7 => broker.positions("orders", true).await??.len(),
+        7 => broker.positions(&group, true).await??.len(),
         8 => broker.rules().await??.len(),
+        9 => broker.positions(&group, true).await??.iter().filter(|it| it.unfinished == Some(60)).count(),
+        10 | 11 => broker.members(&group).await??.iter().filter(|it| it.topics.contains(&"mails".to_owned())).count(),
         _ => broker.ask_as_standby(Bytes::new()).await?.len(),
     })
 }
@@ -67,6 +70,13 @@ fn each_answer_is_read_and_no_beginning_of_one_is() {
 }
 
 #[test]
+fn a_group_that_the_classic_call_reports_as_dead_is_described_by_the_newer_one() {
+    let mut sent = vec![answers().swap_remove(0)];
+    sent.extend(include_str!("fixtures/consumer_group.hex").split_terminator("--\n").map(hex::decode));
+    assert_eq!(exchange(&framed(&sent), 11, &SourceLogin::default()), Ok(1));
+}
+
+#[test]
 fn a_length_or_a_count_that_no_broker_would_send_is_refused() {
     let (greeting, login) = (answers().swap_remove(0), SourceLogin::default());
     let error = |sent: &[u8]| exchange(sent, 6, &login).unwrap_err().text;
@@ -81,7 +91,7 @@ proptest! {
 
     #[test]
     fn no_damage_to_an_answer_causes_a_panic(
-        call in 1..=9_usize,
+        call in 1..=12_usize,
         damage in prop::collection::vec((any::<Index>(), 0..5_usize, prop::collection::vec(odd_byte(), 0..5)), 1..5),
         is_greeting in prop::bool::weighted(0.1),
     ) {

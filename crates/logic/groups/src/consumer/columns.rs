@@ -14,7 +14,7 @@ struct TopicOffsets {
     topic: TopicId,
     partitions: Vec<PartitionId>,
     offsets: Vec<Offset>,
-    /// -1 when unknown.
+    /// -1 when unknown, and -2 for an offset that a mirror has committed.
     leader_epochs: Vec<LeaderEpoch>,
     /// Empty when all offsets of the record have the same time.
     committed_at: Vec<Timestamp>,
@@ -56,7 +56,7 @@ impl TopicOffsets {
         }
         let columns = self.partitions.into_iter().zip(self.offsets).zip(self.leader_epochs).zip(times);
         found.extend(columns.map(|(((partition, offset), leader_epoch), committed_at)| {
-            let leader_epoch = Some(leader_epoch).filter(|epoch| epoch.get() >= 0);
+            let leader_epoch = CommittedOffset::stored_epoch(leader_epoch.get());
             let committed = CommittedOffset { offset, leader_epoch, committed_at, ..CommittedOffset::default() };
             (TopicPartition { topic: self.topic, partition }, committed)
         }));

@@ -13,7 +13,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId, Timestamp, TopicId, Topi
 pub struct CommittedOffset {
     /// The next record to read.
     pub offset: Offset,
-    /// The leader epoch of the last record that was read, when the reader knew it.
+    /// The leader epoch of the last record that was read, when the reader knew it; or [`Self::COPIED`].
     pub leader_epoch: Option<LeaderEpoch>,
     /// A text that the reader attached; usually empty.
     pub metadata: String,
@@ -21,6 +21,22 @@ pub struct CommittedOffset {
     pub committed_at: Timestamp,
     /// The time from which it may be deleted while the consumer group is empty, if the reader set one.
     pub expires_at: Option<Timestamp>,
+}
+
+impl CommittedOffset {
+    /// Takes the place of the epoch in an offset that a mirror has committed, so that every other commit removes the mark.
+    /// Older nodes read it as a missing epoch.
+    pub const COPIED: LeaderEpoch = LeaderEpoch::new(-2);
+
+    /// Returns what is stored for the number of an epoch.
+    pub fn stored_epoch(number: i32) -> Option<LeaderEpoch> {
+        Some(LeaderEpoch::new(number)).filter(|epoch| number >= 0 || *epoch == Self::COPIED)
+    }
+
+    /// Returns the epoch that readers are told.
+    pub fn shown_epoch(&self) -> Option<LeaderEpoch> {
+        self.leader_epoch.filter(|epoch| *epoch != Self::COPIED)
+    }
 }
 
 /// The stored form of a committed offset. A missing epoch is -1, as in the protocol; rarely used fields are in `extra`.
@@ -61,7 +77,7 @@ impl Slot {
     fn committed(&self) -> CommittedOffset {
         CommittedOffset {
             offset: self.offset,
-            leader_epoch: (self.leader_epoch >= 0).then(|| LeaderEpoch::new(self.leader_epoch)),
+            leader_epoch: CommittedOffset::stored_epoch(self.leader_epoch),
             metadata: self.metadata().to_owned(),
             committed_at: self.committed_at,
             expires_at: self.expires_at(),

@@ -1,5 +1,6 @@
 //! Decisions about mirrors, and the limits that they put on other commands.
 
+mod groups;
 mod stages;
 mod topics;
 
@@ -43,6 +44,11 @@ pub(super) fn decide(
         MirrorCommand::NoteMissedTombstones { topic } => done(stages::fail(image, mirror, *topic, None)),
         MirrorCommand::Close { topics } => done(stages::close(image, mirror, topics)),
         MirrorCommand::Open { ends } => done(stages::open(image, mirror, ends)),
+        MirrorCommand::SetGroups { groups } => groups::follow(image, mirror, groups, context),
+        MirrorCommand::KeepQueue { topic, group, is_kept } => {
+            context.require(image, FeatureLevel::MIRRORED_CONSUMERS, "a mirrored share group")?;
+            done(Vec::from_iter(groups::keep_queue(image, mirror, *topic, group, *is_kept)))
+        }
         MirrorCommand::SetRules { rules } if follows => set_rules(image, mirror, rules, context),
         MirrorCommand::Define { records } if follows && mirror.is_standby => {
             done(records.iter().filter(|record| mirror.is_definition(image, record)).cloned().collect())

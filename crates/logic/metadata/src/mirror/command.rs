@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_types::{AccessRule, TopicId, TopicName, codes, message, oneof};
 
-use super::{CopyEnd, Mirror, MirrorConfig};
+use super::{CopyEnd, Mirror, MirrorConfig, TakenGroup};
 use crate::MetadataRecord;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +48,16 @@ pub enum MirrorCommand {
     Define {
         records: Vec<MetadataRecord>,
     },
+    /// Replaces the known groups of the source, and applies the changes of their settings. Needs feature level 23.
+    SetGroups {
+        groups: BTreeMap<String, TakenGroup>,
+    },
+    /// Says whether the queue of a share group stays as an operator has set it. Needs feature level 23.
+    KeepQueue {
+        topic: TopicId,
+        group: String,
+        is_kept: bool,
+    },
 }
 
 oneof! {
@@ -64,6 +74,8 @@ oneof! {
         Open { ends = 1 } = 10,
         SetRules { rules = 1 } = 11,
         Define { records = 1 } = 12,
+        SetGroups { groups = 1 } = 13,
+        KeepQueue { topic = 1, group = 2, is_kept = 3 } = 14,
     }
 }
 

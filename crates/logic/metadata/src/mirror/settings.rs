@@ -1,9 +1,11 @@
-//! Chooses the settings of a source's topic that its copy gets.
+//! Chooses the settings of a source's topic or group that its copy gets.
 
 use std::collections::BTreeMap;
 
 use highwater_types::limits::BATCH_BYTES_MAX;
 
+use crate::GroupConfigChange;
+use crate::group_config::GroupSettingError;
 use crate::settings::{Setting, TopicSettings, Unit};
 
 /// The settings that decide which records stay and which times they get. They are taken even if they are defaults of the
@@ -46,6 +48,21 @@ impl TakenSettings {
         if settings.iter().any(|it| it.name == Setting::CleanupPolicy.name() && it.value.is_empty()) {
             result.taken.remove(Setting::RetentionBytes.name());
             result.taken.insert(Setting::RetentionMs.name().to_owned(), "-1".to_owned());
+        }
+        result
+    }
+
+    pub fn of_group(settings: &[SourceSetting]) -> Self {
+        let mut result = Self::default();
+        for SourceSetting { name, value, .. } in settings.iter().filter(|setting| !setting.is_default) {
+            let change = GroupConfigChange { set: vec![(name.clone(), value.clone())], unset: Vec::new() };
+            let text = format!("{name}={value}");
+            match change.applied_to(BTreeMap::new()) {
+                Ok(taken) => result.taken.extend(taken),
+                Err(GroupSettingError::Unsupported { reason, .. }) => result.left.push((text, reason)),
+                Err(GroupSettingError::Unknown { .. }) => result.left.push((text, "Highwater has no such setting")),
+                Err(_) => result.left.push((text, "Highwater does not accept this value")),
+            }
         }
         result
     }

@@ -8,16 +8,16 @@ use highwater_notation::shown::shell_word;
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicName};
 
-use super::{Ends, Follower};
+use super::{Ends, Follower, names_of};
 use crate::Service;
 use crate::mirrors::survey::{Selection, Survey, is_name};
 use crate::mirrors::uptime::Uptime;
 use crate::mirrors::{SourceResult, findings};
 
 const OPEN_INTERVAL: Duration = Duration::from_millis(200);
-const BUSY_QUEUES: &str = "its queues change or have messages in flight at the source; if that stays so, stop the \
-                           workers there, pause the queues of webhooks, and XACK pending entries, or let a failover \
-                           deliver those messages again";
+pub(super) const BUSY_QUEUES: &str = "its queues change or have messages in flight at the source; if that stays so, \
+    stop the workers there, pause the queues of webhooks, and XACK pending entries, or let a failover \
+    deliver those messages again";
 
 impl Follower {
     /// Closes the topics of a promotion if their ends at the source were the same in two rounds, everything up to them is
@@ -45,13 +45,14 @@ impl Follower {
         let has_grown = waiting.iter().any(|it| {
             service.router.image().topic_by_id(it.id).is_none_or(|now| now.partitions.len() != it.partitions.len())
         });
-        let reader = self.positions.last_reader(now, &waiting);
+        let reader = self.positions.last_reader(now, &names_of(survey, |stage| stage == Stage::Promoting));
         let gap = left_out(mirror, status, &self.report.omissions);
         let obstacle = match (&round, written, quiet_since) {
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
             (Err(error), ..) => Some(format!("the end of a failure: {error}; {}", findings::advice(error.kind))),
             _ if gap.is_some() => gap,
-            _ if reader.is_some() => reader.map(|group| format!("group '{group}', which still reads at the source")),
+            _ if self.readers.is_some() => self.readers.clone(),
+            _ if reader.is_some() => reader.map(|group| still_reading(group)),
             (Ok(()), _, Some(since)) if !has_grown => {
                 unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))
             }
@@ -68,8 +69,12 @@ impl Follower {
     }
 }
 
+pub(super) fn still_reading(group: &str) -> String {
+    format!("group '{group}', which still reads at the source")
+}
+
 /// Returns what the promotion of a whole mirror would leave behind, because a finished mirror takes no further topic.
-fn left_out(mirror: &Mirror, status: &v1::Mirror, omissions: &[v1::MirrorOmission]) -> Option<String> {
+pub(super) fn left_out(mirror: &Mirror, status: &v1::Mirror, omissions: &[v1::MirrorOmission]) -> Option<String> {
     if mirror.phase != Phase::Promoting {
         return None;
     }
@@ -98,7 +103,7 @@ fn absent_topic<'a>(mirror: &'a Mirror, status: &v1::Mirror) -> Option<&'a Strin
 }
 
 /// Returns what is not copied yet. The queues of a standby must have been read within `quiet_ms`.
-fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option<String> {
+pub(super) fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>) -> Option<String> {
     let here: BTreeMap<_, _> = status.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions)).collect();
     let of_topic = |(name, ends): (&TopicName, &Vec<SourceResult<Offset>>)| {
         ends.iter().enumerate().find_map(|(number, end)| {

@@ -109,7 +109,11 @@ async fn what_is_not_kept_any_more_is_told_or_jumped_over_as_the_member_wants() 
         ("latest", v1::OffsetReset::Latest),
         ("error", v1::OffsetReset::Error),
     ] {
-        let request = v1::CommitOffsetsRequest { group: group.to_owned(), offsets: vec![commit(0, 0), commit(1, 0)] };
+        let request = v1::CommitOffsetsRequest {
+            group: group.to_owned(),
+            offsets: vec![commit(0, 0), commit(1, 0)],
+            of_share_group: false,
+        };
         assert!(fixture.groups().commit_offsets(request).await.unwrap().into_inner().refused.is_empty());
         let reset = v1::SessionOpen { reset: reset.into(), bytes_max: 1, ..open(group) };
         let (mut session, _) = fixture.placed(reset).await;

@@ -100,7 +100,7 @@ async fn groups_without_members_are_deleted_and_members_thrown_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_that_are_no_members_commit_while_there_are_none() {
     let fixture = filled().await;
-    let request = |offsets| v1::CommitOffsetsRequest { group: "readers".to_owned(), offsets };
+    let request = |offsets| v1::CommitOffsetsRequest { group: "readers".to_owned(), offsets, of_share_group: false };
     let foreign = v1::OffsetCommit { topic: "nothing".to_owned(), ..commit(0, 1) };
     let offsets = vec![commit(0, 3), commit(0, 11), commit(7, 0), foreign];
     let refused = fixture.groups().commit_offsets(request(offsets)).await.unwrap().into_inner().refused;

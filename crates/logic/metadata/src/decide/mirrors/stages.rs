@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_types::TopicId;
 
 use super::{changed, refusal, set, topics};
-use crate::mirror::{Action, CopyEnd, Mirror, Mirrored, Phase, Stage, Steering};
+use crate::mirror::{Action, CopyEnd, DELETED_AT_SOURCE, Mirror, Mirrored, Phase, Stage, Steering};
 use crate::{CommandError, Context, MetadataImage, MetadataRecord, Topic};
 
 /// The time for which the leaders skip lost records after an operator has accepted the loss.
@@ -63,6 +63,8 @@ fn check(image: &MetadataImage, mirror: &Mirror, Steering { action, topics, .. }
 fn steered(topic: &Topic, copy: &Mirrored, steering: &Steering, context: &Context) -> Result<Mirrored, CommandError> {
     let (mut next, name) = (copy.clone(), &topic.name);
     let is_failed = copy.stage == Stage::Failed;
+    // Programs delete queues and streams as they run.
+    let is_deleted_queue = topic.settings.frees_records() && copy.failure == DELETED_AT_SOURCE;
     match steering.action {
         Action::Pause if !is_failed => next.stage = Stage::Paused,
         Action::Pause | Action::Cancel => {}
@@ -72,7 +74,7 @@ fn steered(topic: &Topic, copy: &Mirrored, steering: &Steering, context: &Contex
                 (next.skips_until, next.may_lack_tombstones) = (context.now.plus_ms(SKIP_MS), false);
             }
         }
-        Action::Promote if !steering.accepts_loss && (is_failed || copy.may_lack_tombstones) => {
+        Action::Promote if !steering.accepts_loss && !is_deleted_queue && (is_failed || copy.may_lack_tombstones) => {
             let what =
                 if is_failed { &copy.failure } else { "it may have records that the source has deleted by their keys" };
             let reason = format!(
