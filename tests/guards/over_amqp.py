@@ -101,6 +101,13 @@ def add_consumers(link: socket.socket, user: str, count: int) -> None:
             _read_until(frames, (60, 21))
 
 
+def leave_frame_incomplete(link: socket.socket, user: str) -> None:
+    """Log in, and send all but the end of the largest frame, which no budget counts."""
+    with link.makefile("rb") as frames:
+        _log_in(link, frames, user)
+    link.sendall(_frame(1, 1, bytes(FRAME_BYTES_MAX - 8))[:-1])
+
+
 def _call(scene: Scene, user: str | None, request: bytes) -> bytes:
     with scene.connect("amqp") as link, link.makefile("rb") as frames:
         _log_in(link, frames, user)

@@ -2,12 +2,15 @@
 
 import contextlib
 import os
+import re
 
 import pytest
 from redis import ResponseError
 
+from clusters import running
 from nodes import until
-from scene import APP, STREAM
+from over_amqp import leave_frame_incomplete
+from scene import APP, SETTINGS, STREAM, Scene
 from test_queue_groups import GROUPS, check_queue_of_other, produce
 from test_stored_fanout import FANOUT, LARGE, channel, check_copies, scene  # noqa: F401
 from test_stored_lists import declare
@@ -58,3 +61,19 @@ def test_stored_state_stops_growing_until_there_is_memory_again(scene, channel):
     scene.ask("PUT", "/api/exchanges/%2F/app-later", {"type": "direct"})
     fill_sets(scene.redis(APP))
     scene.restart()
+
+
+def test_only_the_user_whose_connections_fill_the_memory_is_disconnected():
+    with running(1, SETTINGS | {"limits.process_bytes": "128MiB"}) as nodes, contextlib.ExitStack() as stack:
+        small = Scene(nodes, 0, 1)
+        other = small.redis("other")
+        other_id = other.client_id()
+        links = []
+        for _ in range(900):
+            links.append(stack.enter_context(small.connect("amqp")))
+            with contextlib.suppress(ConnectionError, EOFError):
+                leave_frame_incomplete(links[-1], APP)
+        until("the log names the user", lambda: re.search(f"has disconnected the user.*{APP}", nodes.log()))
+        assert links[0].recv(1) == b""
+        assert other.client_id() == other_id
+        small.check_writes()
