@@ -30,7 +30,7 @@ struct Activity {
 }
 
 fn refused(mirror: &str, reason: &str) -> ApiError {
-    ApiError::invalid(format!("mirror '{mirror}' cannot be promoted: {reason}"))
+    ApiError::invalid(format!("cannot promote mirror '{mirror}': {reason}"))
 }
 
 impl Service {

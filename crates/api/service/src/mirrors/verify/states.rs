@@ -110,7 +110,7 @@ impl Service {
             let unreadable =
                 |error| ApiError::invalid(format!("the source's queues in {place} cannot be read: {error}"));
             let theirs = QueuesImage::from_bytes(&bytes).map_err(unreadable)?;
-            let ours = handle.queues().image();
+            let ours = handle.state_for_standby();
             let changes = ours.changes_toward(&theirs, handle.watermarks().committed);
             let groups: BTreeSet<_> = changes.iter().map(|record| &record.group).collect();
             result.equal_states = Some(theirs.queues().filter(|(group, _)| !groups.contains(group)).count() as u64);
