@@ -11,6 +11,7 @@ from growth import Case, Entries, encoded_items, entries
 from scene import EXCHANGE, PASSWORD, QUEUE, Scene, source, usual_text
 
 FRAME_BYTES_MAX = 128 << 10
+CHANNELS_MAX = 2_000
 NUMBER_BYTES = {"u8": 1, "u16": 2, "u32": 4, "u64": 8, "MethodId": 4}
 # The names of arguments that the node parses.
 PARSED = {"BasicConsume": "x-selector", "QueueBind": "rjms_erlang_selector"}
@@ -87,7 +88,7 @@ def _log_in(link: socket.socket, frames: BinaryIO, user: str | None) -> None:
     link.sendall(b"AMQP\0\0\x09\x01")
     if user:
         login = sized(b"") + _short("PLAIN") + sized(f"\0{user}\0{PASSWORD}".encode()) + _short("en_US")
-        link.sendall(_method((10, 11), login) + _method((10, 31), struct.pack(">HIH", 1, FRAME_BYTES_MAX, 0)))
+        link.sendall(_method((10, 11), login) + _method((10, 31), struct.pack(">HIH", CHANNELS_MAX, FRAME_BYTES_MAX, 0)))
         link.sendall(_method((10, 40), _short("/") + bytes(2)) + _method((20, 10), b"\0"))
         _read_until(frames, (20, 11))
 
@@ -99,6 +100,13 @@ def add_consumers(link: socket.socket, user: str, count: int) -> None:
         for tag in range(count):
             link.sendall(_method((60, 20), bytes(2) + _short(QUEUE) + _short(str(tag)) + b"\0" + sized(b"")))
             _read_until(frames, (60, 21))
+
+
+def leak_channels(link: socket.socket, user: str) -> None:
+    """Log in, and open all channels of the connection without waiting for them."""
+    with link.makefile("rb") as frames:
+        _log_in(link, frames, user)
+    link.sendall(b"".join(_frame(1, number, struct.pack(">HHB", 20, 10, 0)) for number in range(2, CHANNELS_MAX)))
 
 
 def leave_frame_incomplete(link: socket.socket, user: str) -> None:

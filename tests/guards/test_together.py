@@ -3,14 +3,15 @@
 import contextlib
 import os
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from redis import ResponseError
 
 from clusters import running
 from nodes import until
-from over_amqp import leave_frame_incomplete
-from scene import APP, SETTINGS, STREAM, Scene
+from over_amqp import leak_channels, leave_frame_incomplete
+from scene import APP, PASSWORD, SETTINGS, STREAM, Scene
 from test_queue_groups import GROUPS, check_queue_of_other, produce
 from test_stored_fanout import FANOUT, LARGE, channel, check_copies, scene  # noqa: F401
 from test_stored_lists import declare
@@ -63,17 +64,52 @@ def test_stored_state_stops_growing_until_there_is_memory_again(scene, channel):
     scene.restart()
 
 
-def test_only_the_user_whose_connections_fill_the_memory_is_disconnected():
-    with running(1, SETTINGS | {"limits.process_bytes": "128MiB"}) as nodes, contextlib.ExitStack() as stack:
-        small = Scene(nodes, 0, 1)
-        other = small.redis("other")
-        other_id = other.client_id()
-        links = []
-        for _ in range(900):
-            links.append(stack.enter_context(small.connect("amqp")))
+def check_disconnected(within, listener, count, misuse):
+    """Let the restricted user misuse many connections. Another user has a large pool of idle ones, and keeps it."""
+    with contextlib.ExitStack() as stack:
+        pool = [stack.enter_context(within.redis("other")) for _ in range(100)]
+        ids = [other.client_id() for other in pool]
+        for _ in range(count):
             with contextlib.suppress(ConnectionError, EOFError):
-                leave_frame_incomplete(links[-1], APP)
-        until("the log names the user", lambda: re.search(f"has disconnected the user.*{APP}", nodes.log()))
-        assert links[0].recv(1) == b""
-        assert other.client_id() == other_id
-        small.check_writes()
+                misuse(stack.enter_context(within.connect(listener)), APP)
+        until("the log names the user", lambda: re.search(f"has disconnected the user.*{APP}", within.nodes.log()))
+        assert [other.client_id() for other in pool] == ids
+    within.check_writes()
+
+
+def test_a_user_whose_connections_fill_the_memory_is_disconnected():
+    with running(1, SETTINGS | {"limits.process_bytes": "128MiB"}) as nodes:
+        check_disconnected(Scene(nodes, 0, 1), "amqp", 850, leave_frame_incomplete)
+
+
+def test_a_user_that_leaks_channels_and_connects_again_is_disconnected(scene):  # noqa: F811
+    fill_sets(scene.redis(APP))
+    check_disconnected(scene, "amqp", 100, leak_channels)
+
+
+def test_a_user_that_reads_none_of_its_long_lists_is_disconnected(scene):  # noqa: F811
+    def list_pending(link, user):
+        link.sendall(f"AUTH {user} {PASSWORD}\r\nXPENDING {STREAM} {APP} - + 100000\r\n".encode())
+
+    produce(scene, STREAM, 50_000)
+    while scene.redis(APP).xreadgroup(APP, "c" * 100, {STREAM: ">"}, 10_000):
+        pass
+    check_disconnected(scene, "redis", 150, list_pending)
+
+
+def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
+    streams = [b"app-large%d" % number for number in range(20)]
+    for stream in streams:
+        scene.redis(APP).xadd(stream, {"value": "x" * 900_000})
+
+    def read(redis):
+        unread = dict.fromkeys(streams, 0)
+        while unread:
+            for stream, _ in redis.xread(unread):
+                del unread[stream]
+
+    readers = [scene.redis(APP) for _ in range(50)]
+    assert all(redis.ping() for redis in readers)
+    with ThreadPoolExecutor(len(readers)) as pool:
+        list(pool.map(read, readers))
+    scene.check_writes()

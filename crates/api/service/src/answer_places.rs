@@ -1,6 +1,6 @@
 //! Bounds the answers of a user that exist before they have their memory, because their size is not known in advance.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use highwater_runtime::admission::BytePermit;
@@ -46,6 +46,22 @@ impl Service {
         self.keep_answer_place(self.answer_place().await?);
         fetching.set(fetch());
         fetching.await
+    }
+
+    /// Fetches an answer that cannot be fetched again, and returns its place unless it has waited as long as described above.
+    /// Each `kind` has places of its own.
+    pub(crate) async fn once_with_answer_place<T>(
+        &self,
+        kind: &str,
+        mut fetching: Pin<&mut impl Future<Output = Result<T>>>,
+    ) -> Result<(T, Option<BytePermit>)> {
+        if let Some(holder) = self.holder() {
+            let place = self.budgets.share(Budget::FetchedAnswers, Some(&holder.part(kind))).acquire(1).await?;
+            if let Ok(answer) = timeout(PLACE_TIMEOUT, &mut fetching).await {
+                return Ok((answer?, Some(place)));
+            }
+        }
+        Ok((fetching.await?, None))
     }
 
     /// Returns the permit for records of another node, which have one already if they are large and for a user.

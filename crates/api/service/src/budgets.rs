@@ -12,8 +12,10 @@ use highwater_runtime::admission::{ByteBudget, Holder};
 use crate::metrics::{Family, Labels, Source};
 
 const MIB: usize = 1 << 20;
-/// The memory of an idle channel or consumer.
-const CHANNEL_BYTES: usize = 4 << 10;
+/// The memory of an idle channel.
+const CHANNEL_BYTES: usize = 12 << 10;
+/// A user gets one channel or consumer for this much of the memory for requests.
+const BYTES_PER_CHANNEL: usize = 4 << 10;
 /// The usual memory of a call that is forwarded to another node.
 const FORWARDED_CALL_BYTES: usize = 80 << 10;
 /// The share of channels and consumers on a node with little memory.
@@ -132,7 +134,7 @@ budgets! {
     BroadcastMessages "broadcast_messages" = |_| a_quarter_beyond(128 * MIB);
     /// Channels and consumers of AMQP, and subscriptions of channels.
     Channels "channels" = |sizes| {
-        a_quarter_beyond(CHANNELS_MIN.max(sizes.memory_bytes() / CHANNEL_BYTES))
+        a_quarter_beyond(CHANNELS_MIN.max(sizes.memory_bytes() / BYTES_PER_CHANNEL))
     };
     /// The connections of one front. The listener enforces their total.
     FrontConnections "front_connections" = |sizes| only_shares(nearly_all(sizes.front_connections));

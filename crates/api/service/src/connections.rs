@@ -34,6 +34,9 @@ const NAME_CHARACTERS_MAX: usize = 200;
 const POLLERS_MAX: usize = 32;
 const POLLER_TIMEOUT: Duration = Duration::from_secs(60);
 const ENDED_MAX: usize = 256;
+/// The usual memory of a connection that no budget counts. Its buffers grow with its traffic.
+const IDLE_BYTES: usize = 8 << 10;
+const BUSY_BYTES: usize = 64 << 10;
 
 /// What is learnt about a connection while it is served.
 #[derive(Debug, Default)]
@@ -115,11 +118,15 @@ impl Drop for Registration {
 }
 
 impl Connections {
-    /// Returns the open connections, apart from those of other nodes.
-    pub(crate) fn clients(&self) -> Vec<Arc<Notes>> {
-        let lists = locked(&self.0);
-        let all = lists.open.values().map(|open| &open.notes);
-        all.filter(|notes| !notes.is_of_node.load(Ordering::Relaxed)).cloned().collect()
+    /// Returns the open connections, apart from those of other nodes, each with an estimate of its memory.
+    pub(crate) fn clients(&self) -> Vec<(Arc<Notes>, usize)> {
+        let mut clients = Vec::new();
+        for open in locked(&self.0).open.values().filter(|open| !open.notes.is_of_node.load(Ordering::Relaxed)) {
+            let (received, sent) = open.traffic.totals();
+            let traffic = usize::try_from(received + sent).unwrap_or(usize::MAX);
+            clients.push((Arc::clone(&open.notes), traffic.clamp(IDLE_BYTES, BUSY_BYTES)));
+        }
+        clients
     }
 }
 

@@ -244,6 +244,9 @@ impl Guest {
             && self.behind_proxy.is_none()
             && let Some(user) = login.holder()
         {
+            if login.name().is_some_and(|name| shared.is_barred(name)) {
+                return None;
+            }
             let take = |budget, holder| shared.budgets.share(budget, Some(holder)).try_acquire(1);
             let on_front = user.part(self.state.identity.protocol.port.name);
             let places = [take(Budget::FrontConnections, &on_front)?, take(Budget::NodeConnections, &user)?];

@@ -104,6 +104,11 @@ impl Host {
         self.shared().is_some_and(|shared| shared.disconnect_largest(bytes_min))
     }
 
+    /// Lets the users that were disconnected connect again.
+    pub fn admit_all_users(&self) {
+        self.shared().iter().for_each(|shared| shared.admit_all_users());
+    }
+
     /// Adds a source to the metrics page.
     pub fn add_metrics(&self, source: Arc<dyn Source>) {
         self.0.metrics.add(source);

@@ -25,11 +25,14 @@ const NOTICE_INTERVAL: Duration = Duration::from_millis(500);
 pub struct ReaderMemory {
     budget: ByteBudget,
     wanted: Arc<Notify>,
+    /// Counts the answers that exist without a permit, and limits nothing.
+    overdrawn: ByteBudget,
+    holder: Option<Holder>,
 }
 
 impl ReaderMemory {
     pub(crate) fn of(budget: ByteBudget) -> Self {
-        Self { budget, wanted: Arc::default() }
+        Self { budget, wanted: Arc::default(), overdrawn: ByteBudget::new(usize::MAX), holder: None }
     }
 
     #[cfg(test)]
@@ -39,13 +42,13 @@ impl ReaderMemory {
 
     /// Returns another budget whose holders get the same notices.
     pub(crate) fn beside(&self, budget: ByteBudget) -> Self {
-        Self { budget, wanted: Arc::clone(&self.wanted) }
+        Self { budget, wanted: Arc::clone(&self.wanted), overdrawn: self.overdrawn.clone(), holder: None }
     }
 
     /// Returns the share of a holder, or without one the whole budget.
     #[must_use]
     pub fn share_of(&self, holder: Option<&Holder>) -> Self {
-        self.beside(self.budget.share_of(holder))
+        Self { holder: holder.cloned(), ..self.beside(self.budget.share_of(holder)) }
     }
 
     /// Waits until `bytes` are free, and takes them. A request for more than the budget or the share takes all of it.
@@ -53,6 +56,8 @@ impl ReaderMemory {
         if let Some(permit) = self.try_acquire(bytes) {
             return Ok(permit);
         }
+        // Most callers have their answer already.
+        let _waiting = self.overdraw(bytes);
         let mut acquiring = pin!(self.budget.acquire(bytes.min(self.budget.total())));
         loop {
             match timeout(NOTICE_INTERVAL, &mut acquiring).await {
@@ -66,6 +71,21 @@ impl ReaderMemory {
     #[must_use]
     pub fn try_acquire(&self, bytes: usize) -> Option<BytePermit> {
         self.budget.try_acquire(bytes.min(self.budget.total()))
+    }
+
+    /// Counts an answer for which the share has no room, so that a node that runs out of memory knows whose it is.
+    #[must_use]
+    pub fn overdraw(&self, bytes: usize) -> Option<BytePermit> {
+        self.overdrawn.share_of(self.holder.as_ref()).try_acquire(bytes)
+    }
+
+    /// Returns whether more than another share is counted in that way.
+    pub fn is_overdrawn(&self) -> bool {
+        self.overdrawn.share_of(self.holder.as_ref()).held() > self.budget.total()
+    }
+
+    pub(crate) const fn overdrawn(&self) -> &ByteBudget {
+        &self.overdrawn
     }
 
     /// Waits for the memory of an encoded answer, if it is large and for a user. The front keeps the permit until it is sent.

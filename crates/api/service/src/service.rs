@@ -83,7 +83,7 @@ pub(crate) struct Shared {
     pub(crate) intake: intake::Intake,
     pub(crate) shutdown: Shutdown,
     pub(crate) budgets: Budgets,
-    reader_memory: ReaderMemory,
+    pub(crate) reader_memory: ReaderMemory,
     pub(crate) client_timeout: Duration,
     /// The links between nodes, which also know whether this node is cut off from the others.
     pub(crate) peers: Peers,
@@ -98,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) repeats: Repeats,
     pub(crate) oldest: crate::queues::Oldest,
     pub(crate) connections: crate::connections::Connections,
+    /// The users that were disconnected for their memory, until it is freed.
+    pub(crate) barred_users: Mutex<BTreeSet<UserName>>,
     pub(crate) relays: crate::relay::Relays,
     pub(crate) partition_chooser: produce::PartitionChooser,
     traces: Traces,
@@ -152,6 +154,7 @@ impl Shared {
             repeats: Repeats::default(),
             oldest: Default::default(),
             connections: Default::default(),
+            barred_users: Default::default(),
             relays: crate::relay::Relays::default(),
             partition_chooser: produce::PartitionChooser::default(),
             logins: login::Logins::new(options.login),

@@ -121,7 +121,7 @@ impl Session {
             if !self.has_place {
                 let user = self.user().unwrap_or_default();
                 let text = format!(
-                    "user '{user}' has its share of this node's connections; close some, or raise limits.connections"
+                    "user '{user}' has its share of this node's connections or memory; close some, or raise limits.connections"
                 );
                 return Err(ApiError::new(ErrorCode::Overloaded, text));
             }

@@ -128,6 +128,11 @@ impl Stream {
         self.find(Kind::Entries).map(drop)
     }
 
+    /// Returns the share of the memory for answers that the client has.
+    pub fn reader_memory(&self) -> crate::ReaderMemory {
+        self.service.reader_memory()
+    }
+
     /// Returns the time of this node.
     pub fn now(&self) -> highwater_types::Timestamp {
         self.service.clock.now()

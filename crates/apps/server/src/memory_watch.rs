@@ -103,7 +103,9 @@ impl Watch {
         let used = self.measure()?;
         self.enter(self.marks.level(used, self.level), used);
         let bytes_min = usize::try_from(self.marks.margin).unwrap_or(usize::MAX);
-        if self.level == Level::Critical && self.host.disconnect_largest(bytes_min) {
+        if self.level < Level::Critical {
+            self.host.admit_all_users();
+        } else if self.host.disconnect_largest(bytes_min) {
             // What this frees must not count against the next user.
             self.trim_in = Duration::ZERO;
         }

@@ -133,9 +133,7 @@ impl Served {
 
     fn send(&mut self) {
         let Self { front, peer: Peer { reply, session, .. }, wire, .. } = self;
-        wire.send(reply, || {
-            front.resources.budgets.share(Budget::Answers, session.as_ref().and_then(|it| it.holder()))
-        });
+        wire.send(reply, || front.resources.reader_memory.share_of(session.as_ref().and_then(|it| it.holder())));
     }
 
     /// Carries out the first commands, and writes earlier answers meanwhile.

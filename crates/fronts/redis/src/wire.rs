@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::BytesMut;
 use highwater_net::Stream;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_service::ReaderMemory;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 
 use crate::limits::{FREE_BYTES, UNSENT_BYTES_MAX};
@@ -101,8 +102,8 @@ impl Wire {
         Poll::Ready(())
     }
 
-    /// Takes over the answers, with memory from `budget` for those that have none.
-    pub(crate) fn send(&mut self, reply: &mut Reply, budget: impl FnOnce() -> ByteBudget) {
+    /// Takes over the answers, with `memory` for those that have none.
+    pub(crate) fn send(&mut self, reply: &mut Reply, memory: impl FnOnce() -> ReaderMemory) {
         let mut permits = std::mem::take(&mut reply.permits);
         if reply.bytes.is_empty() || self.is_broken {
             return reply.bytes.clear();
@@ -110,9 +111,11 @@ impl Wire {
         let mut bytes = std::mem::replace(&mut reply.bytes, std::mem::take(&mut self.spare));
         self.unsent_bytes += bytes.len();
         if self.unsent_bytes > FREE_BYTES {
-            let permit = budget().try_acquire(bytes.len().saturating_sub(permits.iter().map(BytePermit::bytes).sum()));
+            let memory = memory();
+            let lacking = bytes.len().saturating_sub(permits.iter().map(BytePermit::bytes).sum());
+            let permit = memory.budget().try_acquire(lacking);
             self.is_overdrawn |= permit.is_none();
-            permits.extend(permit);
+            permits.extend(permit.or_else(|| memory.overdraw(lacking)));
         }
         // Small answers that wait must not take a chunk each.
         match self.output.back_mut().filter(|last| last.bytes.len() + bytes.len() <= FREE_BYTES) {

@@ -1,5 +1,6 @@
 //! Adds, reads and deletes the entries of a stream, from any node.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,12 +91,11 @@ impl Stream {
             let mut found = Entries::default();
             loop {
                 self.service.check_consumer_quota()?;
-                let Some(page) = self.ask("read_stream", Read, Kind::Entries, StreamCall::Read(span)).await? else {
-                    return Ok(None);
-                };
+                let call = pin!(self.ask("read_stream", Read, Kind::Entries, StreamCall::Read(span)));
+                let (Some(page), place) = self.fetch_page(&found, call).await? else { return Ok(None) };
                 span.max = span.max.saturating_sub(page.records.len());
                 let has_more = page.has_more && span.max > 0;
-                self.deliver(None, page, &mut found).await?;
+                self.deliver(None, page, place, &mut found).await?;
                 let last = found.entries.last().map(|entry| entry.id).filter(|_| has_more);
                 match last.and_then(|id| if span.is_reversed { id.previous() } else { id.next() }) {
                     Some(next) if span.is_reversed => span.last = next,
@@ -111,19 +111,40 @@ impl Stream {
         Box::pin(async move {
             self.service.check_consumer_quota()?;
             let call = StreamCall::Read(Span::from(first, limits.count));
-            let mut page = self.ask("read_stream", Read, Kind::Entries, call).await?.unwrap_or_default();
-            let (mut found, mut bytes) = (Entries::default(), 0);
+            let call = pin!(self.ask("read_stream", Read, Kind::Entries, call));
+            let mut found = Entries::default();
+            let (Some(mut page), place) = self.fetch_page(&found, call).await? else { return Ok(found) };
+            let mut bytes = 0;
             let fitting = page.records.iter().take_while(|record| {
                 bytes += bytes_at_most(&record.0);
                 bytes <= limits.bytes
             });
             page.records.truncate(fitting.count().max(1));
-            self.deliver(None, page, &mut found).await.map(|()| found)
+            self.deliver(None, page, place, &mut found).await.map(|()| found)
         })
     }
 
+    /// Fetches records for an answer, with the place that they keep until they have their memory. An answer that holds memory
+    /// takes no place, because those that have one may be waiting for that memory.
+    pub(super) async fn fetch_page<T>(
+        &self,
+        answer: &Entries,
+        call: Pin<&mut impl Future<Output = Result<T>>>,
+    ) -> Result<(T, Option<BytePermit>)> {
+        if answer.permit.is_some() {
+            return Ok((call.await?, None));
+        }
+        self.service.once_with_answer_place("entries", call).await
+    }
+
     /// Charges records to the client, and adds them to an answer. One that holds memory must not wait for more.
-    pub(super) async fn deliver(&self, group: Option<&str>, reply: StreamReply, to: &mut Entries) -> Result<()> {
+    pub(super) async fn deliver(
+        &self,
+        group: Option<&str>,
+        reply: StreamReply,
+        place: Option<BytePermit>,
+        to: &mut Entries,
+    ) -> Result<()> {
         let StreamReply { records, ids, .. } = reply;
         if records.is_empty() {
             return Ok(());
@@ -142,6 +163,7 @@ impl Stream {
                 return Err(ApiError::invalid(text));
             }
         }
+        drop(place);
         service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
         let tracer = service.tracer();
         for Proto(record) in records.iter().take_while(|_| tracer.is_on()) {
@@ -174,9 +196,10 @@ impl Stream {
         Box::pin(async move {
             let (operation, mut ends) = (if has_ends { Read } else { Describe }, Entries::default());
             let call = self.ask("describe_stream", operation, Kind::Entries, StreamCall::Describe { has_ends });
-            let Some(reply) = call.await? else { return Ok(None) };
+            let (reply, place) = if has_ends { self.fetch_page(&ends, pin!(call)).await? } else { (call.await?, None) };
+            let Some(reply) = reply else { return Ok(None) };
             let summary = reply.summary.unwrap_or_default();
-            self.deliver(None, reply, &mut ends).await.map(|()| Some((summary, ends)))
+            self.deliver(None, reply, place, &mut ends).await.map(|()| Some((summary, ends)))
         })
     }
 

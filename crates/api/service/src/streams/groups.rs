@@ -1,5 +1,7 @@
 //! The queue groups of a stream, from any node. Their messages are assigned to names, which outlive connections.
 
+use std::pin::pin;
+
 use futures_util::future::BoxFuture;
 use highwater_groups::queue::{GroupId, QueueConfig, WorkerId, limits};
 use highwater_metadata::Access;
@@ -76,6 +78,13 @@ impl Group {
         self.call(call).await
     }
 
+    /// Does the same for a list of assigned messages, which can be long.
+    async fn ask_for_list(&self, action: &'static str, operation: Operation, call: StreamCall) -> Result<StreamReply> {
+        let call = pin!(self.ask(action, operation, call));
+        let (reply, _place) = self.stream.service.once_with_answer_place("assignments", call).await?;
+        Ok(reply)
+    }
+
     /// Makes a call that the audit records.
     async fn change(&self, action: &'static str, needs: [Access<'_>; 2], call: StreamCall) -> Result<StreamReply> {
         let about = || format!("topic:{}", self.stream.topic);
@@ -120,11 +129,12 @@ impl Group {
             let (service, mut taken) = (&self.stream.service, Entries::default());
             service.check_consumer_quota()?;
             let take = Take { max: limits.count.min(limits::ACQUIRE_MAX), bytes_max: limits.bytes, assigns };
-            let reply = self.ask("receive", Read, StreamCall::Take(take)).await?;
+            let call = pin!(self.ask("receive", Read, StreamCall::Take(take)));
+            let (reply, place) = self.stream.fetch_page(&taken, call).await?;
             if let Ok(Some((topic, _))) = self.stream.find_entries() {
                 service.note_poll(topic.id, self.name.as_str(), self.worker.as_str());
             }
-            self.stream.deliver(Some(self.name.as_str()), reply, &mut taken).await.map(|()| taken)
+            self.stream.deliver(Some(self.name.as_str()), reply, place, &mut taken).await.map(|()| taken)
         })
     }
 
@@ -163,7 +173,7 @@ impl Group {
                 )));
             }
             let transfer = Transfer { to: (!is_release).then(|| self.worker.clone()), ..transfer };
-            let reply = self.ask("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
+            let reply = self.ask_for_list("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
             Ok((reply.assigned, reply.next))
         })
     }
@@ -171,12 +181,14 @@ impl Group {
     /// Returns the entries of assigned messages in their order, as far as they exist.
     pub fn fetch<'a>(&'a self, messages: &'a [Assigned]) -> BoxFuture<'a, Result<Entries>> {
         Box::pin(async move {
+            let _listed = self.stream.service.reader_memory().overdraw(size_of_val(messages));
             let mut offsets: Vec<_> = messages.iter().filter(|it| !it.is_gone).map(|it| it.offset).collect();
             let mut found = Entries::default();
             while !offsets.is_empty() {
-                let page = self.ask("receive", Read, StreamCall::Fetch { offsets: offsets.clone() }).await?;
+                let call = pin!(self.ask("receive", Read, StreamCall::Fetch { offsets: offsets.clone() }));
+                let (page, place) = self.stream.fetch_page(&found, call).await?;
                 offsets.drain(..usize::try_from(page.count).unwrap_or(usize::MAX).clamp(1, offsets.len()));
-                self.stream.deliver(Some(self.name.as_str()), page, &mut found).await?;
+                self.stream.deliver(Some(self.name.as_str()), page, place, &mut found).await?;
             }
             Ok(found)
         })
@@ -202,7 +214,7 @@ impl Group {
     ) -> Result<Pending> {
         let span = Span { max: span.max.min(PENDING_MAX + 1), ..span };
         let call = StreamCall::Pending { span, assignee, idle_ms_min, has_assignees };
-        let mut reply = self.ask("describe_queue", Describe, call).await?;
+        let mut reply = self.ask_for_list("describe_queue", Describe, call).await?;
         if reply.assigned.len() > PENDING_MAX {
             return Err(ApiError::invalid(format!(
                 "an answer has at most {PENDING_MAX} pending entries; ask for fewer"

@@ -146,13 +146,13 @@ async fn all_nodes_grant_small_shares_while_one_is_short_of_memory() {
     let settings = [("limits.memory_bytes", "64MiB"), ("limits.replicas", "3200")];
     let node = Node::among(Fixture::three_with(&settings).await.into()).await;
     let greedy = node.grpc(GREEDY).await.admin();
-    greedy.create_topic(NewTopic::new("team.wide").partitions(80).replicas(1)).await.unwrap();
+    greedy.create_topic(NewTopic::new("team.wide").partitions(40).replicas(1)).await.unwrap();
     let shortage = node.fixture.server.node().router().shortage();
     shortage.set_here(true);
     let is_short = |refusal: &highwater_client::RequestError| refusal.to_string().contains("a node is short of memory");
 
     let offset = |number| CommitOffset::new("team.wide".parse().unwrap(), PartitionId::new(number), Offset::ZERO);
-    let offsets: Vec<_> = (0..80).map(|number| offset(number).metadata("x".repeat(4_000))).collect();
+    let offsets: Vec<_> = (0..40).map(|number| offset(number).metadata("x".repeat(4_000))).collect();
     let mut groups = 0;
     let mut refused_in_a_row = 0;
     until("the coordinators of all nodes refuse", async || {
@@ -162,7 +162,7 @@ async fn all_nodes_grant_small_shares_while_one_is_short_of_memory() {
         refused_in_a_row == 20
     })
     .await;
-    assert!(is_short(&greedy.create_topic(NewTopic::new("team.more").partitions(80)).await.unwrap_err()));
+    assert!(is_short(&greedy.create_topic(NewTopic::new("team.more").partitions(100)).await.unwrap_err()));
     let other = node.grpc(OTHER).await.admin();
     other.create_topic(NewTopic::new("team.other")).await.unwrap();
     other.commit_group_offsets("small", vec![offset(0)]).await.unwrap();

@@ -43,6 +43,15 @@ enum Source {
     Pending(Group, Option<RecordId>),
 }
 
+impl Source {
+    const fn stream(&self) -> &Stream {
+        match self {
+            Self::Stream(stream, _) | Self::Last(stream, _) => stream,
+            Self::New(group) | Self::Pending(group, _) => &group.stream,
+        }
+    }
+}
+
 impl<'a> Request<'a> {
     /// Reads the options up to `STREAMS`.
     fn read(args: &mut Args<'a>, is_of_group: bool) -> Result<Self> {
@@ -218,6 +227,7 @@ impl<'a> Request<'a> {
         let (mut parts, share) = (Vec::new(), READ_BYTES / sources.len());
         let (mut count_left, mut bytes_left) =
             (self.total_count.unwrap_or(usize::MAX), self.total_bytes.unwrap_or(usize::MAX).min(4 * READ_BYTES));
+        let mut overdrafts = Vec::new();
         for (key, source) in sources {
             let limits =
                 Limits { count: self.count.unwrap_or(usize::MAX).min(count_left), bytes: share.min(bytes_left) };
@@ -229,7 +239,16 @@ impl<'a> Request<'a> {
             };
             (count_left, bytes_left) = (count_left.saturating_sub(count), bytes_left.saturating_sub(part.bytes.len()));
             // Whoever holds memory must not wait for more. The connection takes it again for the whole answer.
-            part.permits.retain(|_| sources.len() == 1);
+            if sources.len() > 1 && count > 0 {
+                let memory = source.stream().reader_memory();
+                if memory.is_overdrawn() {
+                    // The next read gets the other streams.
+                    bytes_left = 0;
+                } else {
+                    part.permits.clear();
+                    overdrafts.extend(memory.overdraw(part.bytes.len()));
+                }
+            }
             parts.extend((count > 0 || matches!(source, Source::Pending(..))).then_some((key, count, part)));
             if count_left == 0 || bytes_left == 0 {
                 break;
