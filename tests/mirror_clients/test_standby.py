@@ -125,6 +125,27 @@ def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the
     assert counts == {"job": "2", "new": "1"}
 
 
+def test_a_repetition_still_shows_after_two_moves(start):
+    source, mirror = start(1), Mirror(start(1), "retry")
+    channel = Amqp(source, "retry").channel
+    channel.queue_declare("work", durable=True)
+    for name, target, limit in (("first", "retry", {"x-max-length": 1}), ("retry", "work", {"x-message-ttl": 1})):
+        route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": target}
+        channel.queue_declare(name, durable=True, arguments=route | limit)
+    channel.basic_publish("", "first", "old")
+    channel.tx_commit()
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    channel = Amqp(mirror.nodes, "retry").channel
+    for is_repeated in (True, False):
+        # Each job pushes out the one before it.
+        channel.basic_publish("", "first", "new")
+        channel.tx_commit()
+        assert until("the job", lambda: channel.basic_get("work")[0]).redelivered == is_repeated
+
+
 def test_a_deleted_queue_holds_up_no_promotion(start):
     source, mirror = start(1), Mirror(start(1), "gone")
     queue = Sqs(source, "gone")

@@ -187,6 +187,7 @@ impl Mover {
                 Letter {
                     source,
                     attempts: 0,
+                    is_from_failover: false,
                     reason: DeathReason::MaxLength,
                     stamp,
                     delay: Delay::default(),
@@ -310,6 +311,7 @@ impl Mover {
             source: Source::Stored(offset),
             reason,
             attempts,
+            is_from_failover: self.queue.is_from_failover(offset),
             stamp,
             delay: Delay::default(),
             copy: Arc::default(),

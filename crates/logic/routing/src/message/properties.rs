@@ -7,6 +7,8 @@ use crate::table::encoding::{Field, Malformed, put_short, take_short};
 
 /// The bit for [`Properties::is_dead_lettered`] in the stored form. AMQP does not use it.
 const DEAD_LETTERED: u16 = 1 << 1;
+/// The same for [`Properties::is_from_failover`]. Older nodes ignore it.
+const FROM_FAILOVER: u16 = 1;
 
 /// The type of a property.
 trait Property: Field {
@@ -57,6 +59,9 @@ macro_rules! properties {
             /// Whether the cluster wrote the header `x-death`. A publisher may have copied that header from another
             /// message, and then it says nothing about this one. Clients neither see nor set this property.
             pub is_dead_lettered: bool,
+            /// Whether a failover took the message over in an earlier queue. The other cluster may have moved and
+            /// delivered it too. Clients cannot set this property.
+            pub is_from_failover: bool,
         }
 
         impl Properties {
@@ -83,6 +88,7 @@ macro_rules! properties {
                 Ok(Self {
                     $($name: if flags & 1 << $bit == 0 { None } else { Some(Property::read(rest)?) },)*
                     is_dead_lettered: false,
+                    is_from_failover: false,
                 })
             }
         }
@@ -122,12 +128,16 @@ properties! {
 impl Properties {
     /// Appends the form in which properties are stored, and sent between nodes.
     pub(super) fn put_stored(&self, out: &mut Vec<u8>) {
-        self.put_with(if self.is_dead_lettered { DEAD_LETTERED } else { 0 }, out);
+        let dead_lettered = if self.is_dead_lettered { DEAD_LETTERED } else { 0 };
+        let from_failover = if self.is_from_failover { FROM_FAILOVER } else { 0 };
+        self.put_with(dead_lettered | from_failover, out);
     }
 
     pub(super) fn from_stored(mut bytes: &[u8]) -> Result<Self, Malformed> {
         let mut properties = Self::from_all(bytes)?;
-        properties.is_dead_lettered = u16::take(&mut bytes)? & DEAD_LETTERED != 0;
+        let flags = u16::take(&mut bytes)?;
+        properties.is_dead_lettered = flags & DEAD_LETTERED != 0;
+        properties.is_from_failover = flags & FROM_FAILOVER != 0;
         Ok(properties)
     }
 }

@@ -136,6 +136,7 @@ fn the_stored_form_of_messages_never_changes() {
         app_id: text("i"),
         cluster_id: text("j"),
         is_dead_lettered: true,
+        is_from_failover: false,
     };
     let message = Message { properties, ..with_headers([]) };
     let headers: [(&str, &[u8]); 8] = [

@@ -79,6 +79,11 @@ impl LocalQueue {
         self.inspect(move |leases, _, _| leases.has_delayed_before(end)).await
     }
 
+    /// Returns whether a failover has taken a message over from another cluster.
+    pub(in crate::queues) fn is_from_failover(&self, offset: Offset) -> bool {
+        self.committed(Queue::delivered_below).is_some_and(|end| offset < end)
+    }
+
     pub(in crate::queues) fn has_copy(&self, target: u64, offset: Offset) -> bool {
         self.committed(|queue| queue.has_copy(target, offset)).unwrap_or(false)
     }

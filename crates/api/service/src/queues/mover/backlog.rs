@@ -29,6 +29,7 @@ pub(super) struct Letter {
     pub(super) source: Source,
     pub(super) reason: DeathReason,
     pub(super) attempts: u32,
+    pub(super) is_from_failover: bool,
     pub(super) stamp: Stamp,
     pub(super) delay: Delay,
     /// The message that is on its way to some target, and that the others share.

@@ -129,6 +129,7 @@ fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
     let key = queue.options.dead_letter_routing_key.as_deref();
     let mut copy =
         body.into_message(&queue.name).dead_lettered(&queue.name, letter.reason, exchange, key, letter.stamp.since);
+    copy.properties.is_from_failover |= letter.is_from_failover;
     // An adopted topic may have records that were never checked, and the next queue would vouch for them.
     copy.properties.user_id.take_if(|_| queue.is_adopted());
     copy
