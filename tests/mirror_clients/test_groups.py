@@ -2,7 +2,9 @@
 
 import contextlib
 import json
+import struct
 import time
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -133,10 +135,12 @@ def test_the_dry_run_lists_groups_old_formats_and_timestamps_ahead(kafka, mirror
         kafka.create(topic)
         kafka.write(topic, ["record"])
     kafka.commit(name, other, 1)
-    # Kafka 4 no longer writes old formats, but it serves them. This byte of a batch names its format.
+    # Kafka 4 no longer writes old formats, but it serves them. This message of format 1 replaces the batch.
+    value = bytes(kafka.segment(old).stat().st_size - 34)
+    message = struct.pack(">BBqii", 1, 0, 0, -1, len(value)) + value
     with kafka.segment(old).open("r+b") as segment:
-        segment.seek(16)
-        segment.write(b"\x01")
+        segment.seek(12)
+        segment.write(struct.pack(">I", zlib.crc32(message)) + message)
     kafka.create(name, message_timestamp_after_max_ms=10**9)
     kafka.write(name, ["tomorrow"], timestamp=int(time.time() + 86_400) * 1_000)
     entry = ConfigEntry("message.timestamp.after.max.ms", None, incremental_operation=AlterConfigOpType.DELETE)
@@ -151,3 +155,10 @@ def test_the_dry_run_lists_groups_old_formats_and_timestamps_ahead(kafka, mirror
     assert other in reasons()["group", name]
     assert [name, "consumer"] in [line.split() for line in mirror.create(kafka.address, "--dry-run").splitlines()]
     results(kafka.admin.delete_topics([old]))
+
+
+def test_a_share_group_without_a_position_is_named(kafka, mirror, name):
+    copy(kafka, mirror)
+    with contextlib.closing(ShareConsumer({"bootstrap.servers": kafka.address, "group.id": name})) as worker:
+        worker.subscribe([name])
+        until("it is named", lambda: not worker.poll(0.2) and "has no position" in str(mirror.status()["omissions"]))

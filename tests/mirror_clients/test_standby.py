@@ -281,3 +281,18 @@ def test_a_source_that_is_restored_to_older_queues_is_reported_and_not_followed(
     assert "if the source was restored" in mirror.problem("an older state of its queues")
     mirror.run("failover", "--yes")
     assert drain(Sqs(mirror.nodes, "restored")) == []
+
+
+def test_the_lag_stays_known_while_the_source_creates_topics(start):
+    source, mirror = start(1), Mirror(start(1), "main")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("the lag is known", lambda: mirror.status()["lag_ms"] is not None)
+
+    def has_copied(count):
+        status = mirror.status()
+        assert status["lag_ms"] is not None
+        return [topic["partitions"][0]["lag_ms"] is not None for topic in status["topics"]] == [True] * count
+
+    for count in (1, 2):
+        source.command(f"topic create new{count} -p 1")
+        until("the topic is copied", lambda count=count: has_copied(count))

@@ -9,7 +9,8 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
 from nodes import SECONDS_MAX, until
-from topics import results
+from old_broker import without_topic_ids
+from topics import Topics, results
 
 
 def begin(kafka, mirror, count=3, **settings):
@@ -249,3 +250,53 @@ def test_settings_that_cannot_be_taken_are_listed_and_the_others_follow(kafka, m
         return results(mirror.copy.admin.describe_configs([ConfigResource("topic", name)]))[0]["retention.ms"].value
 
     until("the setting follows", lambda: retention() == "3600000")
+
+
+def test_an_empty_copy_notices_a_deletion_while_its_node_was_down(kafka, mirror, name):
+    begin(kafka, mirror, 0)
+    mirror.nodes.kill(1)
+    kafka.write(name, range(9))
+    results(kafka.admin.delete_records([TopicPartition(name, 0, 6)]))
+    mirror.nodes.start()
+    assert "--accept-loss" in mirror.problem("the source has deleted the offsets 0 to 5")
+
+
+def test_a_short_topic_that_is_created_again_without_ids_is_not_spliced(start, mirror, name):
+    with without_topic_ids() as proxy:
+        address = f"127.0.0.1:{proxy.server_address[1]}"
+        nodes = start(1, {"kafka.advertised": address})
+        proxy.broker = nodes.address("kafka")
+        source = Topics(address)
+        # This backlog leaves half a second between two fetches.
+        source.create(f"{name}-busy")
+        source.write(f"{name}-busy", ["x" * 32_000] * 200, source.producer(batch_size=1))
+        source.create(name)
+        mirror.create(address, "--rate 64KiB")
+        for end in (1, 2):
+            nodes.command(f"produce {name} old")
+            mirror.reach(end)
+        for command in ("topic delete {} --yes", "topic create {} -p 1", *["produce {} new"] * 3):
+            nodes.command(command.format(name))
+        until("the topic stops", lambda: mirror.topic()["state"] == "failed")
+        mirror.reach(2)
+
+
+def test_a_topic_with_many_partitions_gets_no_more_of_the_rate(start, mirror, name):
+    source = Topics(start(1).address("kafka"))
+    for topic, partitions in ((name, 1), (f"{name}-wide", 8)):
+        source.create(topic, partitions)
+        for partition in range(partitions):
+            source.write(topic, ["x" * 20_000] * 20, source.producer(batch_size=1), partition=partition)
+    mirror.create(source.address, "--rate 128KiB")
+    mirror.reach(20)
+    assert sum(it["copied"] for it in mirror.topic(f"{name}-wide")["partitions"]) < 100
+
+
+def test_the_lag_counts_the_records_that_no_fetch_has_told_of(kafka, mirror, name):
+    kafka.create(name)
+    # At this rate, the next fetch comes minutes later.
+    kafka.write(name, ["x" * 500_000])
+    mirror.create(kafka.address, "--rate 1KiB")
+    mirror.reach(1)
+    kafka.write(name, range(5))
+    until("the lag has them", lambda: mirror.topic()["lag_records"] == 5)

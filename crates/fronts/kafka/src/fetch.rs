@@ -15,11 +15,14 @@ use self::session::CachedFetchSession;
 pub(crate) use self::session::{SessionLimits, SessionSlot};
 use super::call::{Call, throttle_ms};
 use super::context::Context;
+use super::source::MIRROR_CLIENT_ID;
 use super::wire::{Malformed, Writer};
 
 pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut SessionSlot) -> Result<Writer, Malformed> {
     let Context { client, front } = context;
-    let turn = front.turns.fetch_add(1, Ordering::Relaxed);
+    // A mirror orders its partitions so that topics take turns, and not partitions.
+    let is_mirror = call.client_id.as_deref() == Some(MIRROR_CLIENT_ID);
+    let turn = if is_mirror { 0 } else { front.turns.fetch_add(1, Ordering::Relaxed) };
     let mut request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
     request.fetch.wait = request.fetch.wait.min(call.wait_max);
     let gap_form = GapForm::of(call.version, &request);

@@ -9,6 +9,7 @@ mod records;
 
 use highwater_service::mirrors::{Broker, Dialer, SourceCall, SourceLogin, SourceResult, Trouble};
 
+pub(crate) use self::connection::CLIENT_ID as MIRROR_CLIENT_ID;
 use self::connection::Connection;
 use crate::error::KafkaCode;
 

@@ -193,12 +193,14 @@ pub struct Mirrored {
     pub is_skippable: bool,
     /// The share groups whose queues an operator has reset or replayed here. Needs feature level 23.
     pub kept_queues: Vec<String>,
+    /// Where the partitions of the source began when this copy was created; empty if unknown. Needs feature level 23.
+    pub starts: Vec<Offset>,
 }
 
 message! {
     Mirrored {
         mirror = 1, source_id = 2, stage = 3, settings = 4, failure = 5, may_lack_tombstones = 6, skips_until = 7, ends = 8,
-        is_failed_over = 9, is_skippable = 10, kept_queues = 11,
+        is_failed_over = 9, is_skippable = 10, kept_queues = 11, starts = 12,
     }
 }
 
@@ -278,6 +280,14 @@ impl TopicSettings {
 }
 
 impl Mirrored {
+    /// Returns the first offset that the copy of a partition has to have, if it is known. A later partition begins at 0.
+    pub fn first_offset(&self, partition: u32) -> Option<Offset> {
+        if self.starts.is_empty() {
+            return None;
+        }
+        Some(self.starts.get(partition as usize).copied().unwrap_or(Offset::ZERO))
+    }
+
     /// Returns the settings that the topic has at the source, as far as they were taken.
     pub fn source_settings(&self) -> TopicSettings {
         let mut settings = TopicSettings::default();

@@ -46,7 +46,13 @@ fn create(is_standby: bool) -> Command {
 
 fn follow(name: &str, id: TopicId) -> Command {
     let settings = [("retention.ms".into(), "5000".into())].into();
-    of_mirror(MirrorCommand::Follow(SourceTopic { name: name.parse().unwrap(), id: Some(id), partitions: 1, settings }))
+    of_mirror(MirrorCommand::Follow(SourceTopic {
+        name: name.parse().unwrap(),
+        id: Some(id),
+        partitions: 1,
+        settings,
+        starts: Vec::new(),
+    }))
 }
 
 fn steer(action: Action, accepts_loss: bool) -> Command {

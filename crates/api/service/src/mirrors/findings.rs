@@ -94,10 +94,14 @@ pub(super) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &
     let (name, mut problems) = (&mirror.name, std::mem::take(&mut status.problems));
     for ((topic, copy), shown) in image.mirrored_topics(name).zip(&status.topics) {
         let topic = &topic.name;
-        let named = if mirror.is_standby { name.clone() } else { format!("{name} {topic}") };
-        let again = format!(
-            "delete the topic here to copy it again, or keep it as it is with `highwater mirror failover {named}`"
-        );
+        let again = if mirror.is_standby {
+            "save what you need with `highwater consume`, and delete the topic here; it is copied again if the source has it"
+                .to_owned()
+        } else {
+            format!(
+                "delete the topic here to copy it again, or keep it as it is with `highwater mirror failover {name} {topic}`"
+            )
+        };
         if copy.stage == Stage::Failed {
             let skip = format!("skip those records with `highwater mirror resume {name} {topic} --accept-loss`");
             problems.push(problem(

@@ -31,6 +31,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The interval at which settings and rules are read again.
 const SLOW_INTERVAL: Duration = Duration::from_secs(10);
+/// The age of a copy from which the end that its last fetch has told is too old to show.
+const LATE_MS: u64 = 3_000;
 
 /// The end of each partition of some topics at the source.
 type Ends = BTreeMap<TopicName, Vec<SourceResult<Offset>>>;
@@ -46,8 +48,10 @@ pub(super) struct Report {
     pub(super) groups: Vec<GroupReport>,
     /// The groups that have members here while their positions at the source change.
     pub(super) split_groups: Vec<String>,
-    /// For the topics that are not simply being copied.
+    /// For the topics that are late, or not simply being copied.
     pub(super) source_ends: Ends,
+    /// For the new topics of a standby's source: a time at which they did not exist.
+    pub(super) absent_at: BTreeMap<String, Uptime>,
     pub(super) waits_for: String,
 }
 
@@ -85,6 +89,10 @@ struct Follower {
     settings: KnownSettings,
     omitted_rules: Vec<v1::MirrorOmission>,
     slow_at: Option<Instant>,
+    /// When the last round asked for the topics of a standby's source, and their names.
+    listed: Option<(Uptime, BTreeSet<String>)>,
+    /// The topics that were late in the last round.
+    late: BTreeSet<String>,
     /// For how many rounds each topic has been missing at the source.
     absences: BTreeMap<TopicName, u32>,
     /// The metadata of a standby's source.
@@ -145,10 +153,20 @@ impl Follower {
         let stages: Vec<Stage> = image.mirrored_topics(&mirror.name).map(|(_, copy)| copy.stage).collect();
         let is_promoting = is_promoting(image, mirror);
         self.report.waits_for.clear();
+        let asked_at = Uptime::now(&service.clock);
         let (layout, address) = link.layout(None).await?;
+        if mirror.is_standby {
+            self.note_new_topics(image, asked_at, layout.topics.keys().cloned().collect());
+            // The copies of these topics appear before the round ends.
+            if let Some(shown) = &mut locked(&service.mirrors.board(&mirror.name)).report {
+                shown.absent_at.clone_from(&self.report.absent_at);
+            }
+        }
         let survey = Survey { link: &link, mirror, image, layout: &layout, address: &address };
         // The ends come first, so that the positions and definitions are at least as new.
-        self.report.source_ends = read_ends(&survey, &names_of(&survey, |stage| stage != Stage::Copying)).await;
+        let mut watched = names_of(&survey, |stage| stage != Stage::Copying);
+        watched.append(&mut self.late);
+        self.report.source_ends = read_ends(&survey, &watched).await;
         if !mirror.phase.follows() && !stages.iter().any(|stage| stage.copies()) {
             return Ok(());
         }
@@ -161,6 +179,7 @@ impl Follower {
         let rules = if is_slow { self.follow_rules(service, &survey).await } else { Ok(()) };
         self.report.omissions.extend(self.omitted_rules.iter().cloned());
         let status = service.mirror_status(&mirror.name).await?;
+        self.late = status.topics.iter().filter(|it| it.lag_ms > Some(LATE_MS)).map(|it| it.name.clone()).collect();
         let promoted = is_promoting.then(|| names_of(&survey, |stage| stage == Stage::Promoting));
         let positions = Box::pin(self.follow_groups(service, &survey, &status, promoted.as_ref(), is_slow)).await;
         let result = topics.and(rules).and(positions);
@@ -171,6 +190,16 @@ impl Follower {
                 result
             }
         }
+    }
+
+    fn note_new_topics(&mut self, image: &MetadataImage, asked_at: Uptime, names: BTreeSet<String>) {
+        let has_copy = |name: &str| TopicName::new(name).is_ok_and(|name| image.topic(&name).is_some());
+        if let Some((listed_at, before)) = &self.listed {
+            let new = names.difference(before).filter(|name| !has_copy(name));
+            self.report.absent_at.extend(new.map(|name| (name.clone(), *listed_at)));
+        }
+        self.report.absent_at.retain(|name, _| names.contains(name) || has_copy(name));
+        self.listed = Some((asked_at, names));
     }
 
     async fn follow_groups(

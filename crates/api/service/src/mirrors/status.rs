@@ -74,7 +74,10 @@ impl Service {
         let topic = |(topic, copy): (&std::sync::Arc<Topic>, &Mirrored)| {
             let ids = topic.numbered_partitions().map(|(partition, _)| TopicPartition { topic: topic.id, partition });
             let partitions = ids.map(|id| partition(topic, copy, id)).collect();
+            let absent_at = board.report.as_ref().and_then(|it| it.absent_at.get(topic.name.as_str()));
             v1::MirroredTopic {
+                // A new topic lacks nothing that is older than itself. This counts until its leaders know better.
+                lag_ms: absent_at.map(|at| now.ms_since(*at)),
                 name: topic.name.to_string(),
                 state: state_of(copy).to_owned(),
                 partitions,
@@ -122,9 +125,11 @@ const fn state_of(copy: &Mirrored) -> &'static str {
 
 /// Adds the report of another node. Of two leaders of a partition, the later one counts.
 fn join(status: &mut v1::Mirror, other: &v1::Mirror) {
-    let topics: BTreeMap<_, _> = other.topics.iter().map(|topic| (&topic.name, &topic.partitions)).collect();
+    let topics: BTreeMap<_, _> = other.topics.iter().map(|topic| (&topic.name, topic)).collect();
     for topic in &mut status.topics {
-        for (ours, theirs) in topic.partitions.iter_mut().zip(topics.get(&topic.name).copied().into_iter().flatten()) {
+        let Some(reported) = topics.get(&topic.name) else { continue };
+        topic.lag_ms = topic.lag_ms.or(reported.lag_ms);
+        for (ours, theirs) in topic.partitions.iter_mut().zip(&reported.partitions) {
             let newest = if theirs.term > ours.term && ours.opens_at.is_none() { *theirs } else { *ours };
             *ours = v1::MirroredPartition { source_end: ours.source_end.max(theirs.source_end), ..newest };
         }
@@ -150,7 +155,9 @@ pub(super) fn lag_records(partition: &v1::MirroredPartition) -> Option<u64> {
 fn add_totals(status: &mut v1::Mirror, mirror: &Mirror) {
     for topic in &mut status.topics {
         topic.lag_records = sum(topic.partitions.iter().map(lag_records));
-        topic.lag_ms = max(topic.partitions.iter().map(|it| it.lag_ms.filter(|_| it.opens_at.is_none())));
+        let is_open = topic.partitions.iter().any(|it| it.opens_at.is_some());
+        let of_leaders = max(topic.partitions.iter().map(|it| it.lag_ms));
+        topic.lag_ms = if is_open { None } else { of_leaders.or(topic.lag_ms) };
     }
     if mirror.phase != Phase::Finished {
         let copies = status.topics.iter().filter(|topic| topic.partitions.iter().any(|it| it.opens_at.is_none()));

@@ -83,7 +83,13 @@ impl Survey<'_> {
                 (_, Some(copy)) if copy.source_id.zip(found.id).is_some_and(|(ours, theirs)| ours != theirs) => {}
                 (Some(name), _) => {
                     let partitions = u32::try_from(found.leaders.len()).unwrap_or(u32::MAX);
-                    candidates.push(SourceTopic { name, id: found.id, partitions, settings: BTreeMap::new() });
+                    candidates.push(SourceTopic {
+                        name,
+                        id: found.id,
+                        partitions,
+                        settings: BTreeMap::new(),
+                        starts: Vec::new(),
+                    });
                 }
             }
         }

@@ -14,7 +14,7 @@ use super::checked;
 use crate::api::Api;
 use crate::wire::{Malformed, Reader, Writer};
 
-const CLIENT_ID: &str = "highwater-mirror";
+pub(crate) const CLIENT_ID: &str = "highwater-mirror";
 /// The largest answer before the login, and after it. Kafka's brokers take requests of up to 100 MiB.
 const GREETING_BYTES_MAX: usize = 64 << 10;
 const ANSWER_BYTES_MAX: usize = 112 << 20;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_types::{AccessRule, TopicId, TopicName, codes, message, oneof};
+use highwater_types::{AccessRule, Offset, TopicId, TopicName, codes, message, oneof};
 
 use super::{CopyEnd, Mirror, MirrorConfig, TakenGroup};
 use crate::MetadataRecord;
@@ -112,6 +112,8 @@ pub struct SourceTopic {
     pub partitions: u32,
     /// Those of its settings that can be taken over.
     pub settings: BTreeMap<String, String>,
+    /// For a topic that is not copied yet: where its partitions begin, if that is known.
+    pub starts: Vec<Offset>,
 }
 
-message! { SourceTopic { name = 1, id = 2, partitions = 3, settings = 4 } }
+message! { SourceTopic { name = 1, id = 2, partitions = 3, settings = 4, starts = 5 } }

@@ -59,7 +59,8 @@ struct Wanted {
     place: Place,
     cursor: Cursor,
     rules: Rules,
-    may_skip: bool,
+    /// The copy need not have the records before this offset.
+    needed_from: Offset,
 }
 
 /// What a fetch has brought for a partition.
@@ -120,13 +121,17 @@ impl Copier {
             let Step::Idle(cursor) = &mut part.step else { continue };
             let cursor = std::mem::take(&mut **cursor);
             let is_excused = part.topic.mirrored.as_ref().is_some_and(|copy| time < copy.skips_until);
-            // A copy begins wherever its source does when it is first read.
+            let first = part.topic.mirrored.as_ref().and_then(|copy| copy.first_offset(id.partition.get()));
+            // Without a stored start, a copy begins wherever its source does when it is first read.
             let is_new =
                 cursor.next == Offset::ZERO && board.partitions.get(id).is_none_or(|it| it.source_end.is_none());
-            let may_skip = part.terms.may_skip || is_excused || is_new;
+            let may_skip = part.terms.may_skip || is_excused || (is_new && first.is_none());
+            let needed_from = if may_skip { Offset::MAX } else { first.unwrap_or(Offset::ZERO) };
             let rules = Rules { skips_unusable: is_excused, ..part.terms.rules };
-            wanted
-                .push((part.served, Wanted { key: (*id, part.number), place: place.clone(), cursor, rules, may_skip }));
+            wanted.push((
+                part.served,
+                Wanted { key: (*id, part.number), place: place.clone(), cursor, rules, needed_from },
+            ));
             part.step = Step::Fetching;
         }
         wanted.sort_by_cached_key(|(served, it)| (turns.get(&it.key.0.topic).copied(), it.key.0.topic, *served));
@@ -349,18 +354,19 @@ async fn fetch(
 
 /// Decides about a cursor that lay outside the partition of the source; `None` if it no longer does.
 fn move_into_range(
-    Wanted { cursor, may_skip, .. }: Wanted,
+    Wanted { cursor, needed_from, .. }: Wanted,
     start: Offset,
     end: Offset,
 ) -> Option<Result<Brought, Setback>> {
     let next = cursor.next;
+    let lacking = next.max(needed_from);
     let reason = if next > end {
         format!(
             "the source ends at offset {end}, and the copy at {next}; the source has lost records, as after an unclean election, \
              or has created the topic again"
         )
-    } else if next < start && !may_skip {
-        format!("the source has deleted the offsets {next} to {} before they were copied", start.saturating_sub(1))
+    } else if lacking < start {
+        format!("the source has deleted the offsets {lacking} to {} before they were copied", start.saturating_sub(1))
     } else {
         return (cursor.from < start).then_some(Ok(Brought::nothing(Cursor { from: start, check: None, ..cursor })));
     };

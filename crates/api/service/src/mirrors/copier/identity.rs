@@ -1,7 +1,7 @@
 //! Notices that a source without topic ids has created a topic again, before its records are appended to the old copy.
 //!
 //! A fetch fails while the new topic is missing or shorter than the copy. So it can pass unnoticed only between two fetches
-//! that are far apart, as under a limit on the rate.
+//! that are far apart, as under a limit on the rate, or if the copy is short.
 
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use crate::mirrors::{FetchLimits, Place, SourceError, SourceResult, Trouble};
 
 /// A topic is not expected to be deleted, created and filled beyond the end of its copy within this time.
 const UNWATCHED_MS_MAX: u64 = 1_000;
+/// A copy with fewer offsets can be overtaken sooner, so it is always compared.
+const SHORT_COPY_OFFSETS: u64 = 1_000_000;
 
 #[derive(Default)]
 pub(super) struct Identity {
@@ -47,11 +49,11 @@ pub(super) struct Proof {
 impl Part {
     /// Returns what has to be shown before fetched records are stored. Fails if the start of the source tells enough.
     pub(super) fn proof(&self, source_start: Offset, now: Timestamp) -> Result<Option<Proof>, Stop> {
-        let Some(copy) = self.topic.as_copy().filter(|copy| copy.source_id.is_none() && self.identity.is_in_doubt)
-        else {
+        let marks = self.handle.watermarks();
+        let is_in_doubt = self.identity.is_in_doubt || marks.committed.get() < SHORT_COPY_OFFSETS;
+        let Some(copy) = self.topic.as_copy().filter(|copy| copy.source_id.is_none() && is_in_doubt) else {
             return Ok(None);
         };
-        let marks = self.handle.watermarks();
         let is_emptied =
             self.terms.follows_start && marks.log_start > Offset::ZERO && marks.log_start >= marks.committed;
         if is_emptied && source_start == Offset::ZERO && now >= copy.skips_until {

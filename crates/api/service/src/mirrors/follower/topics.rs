@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use highwater_metadata::mirror::{DELETED_AT_SOURCE, MirrorCommand, Mirrored, Stage};
+use highwater_metadata::mirror::{DELETED_AT_SOURCE, MirrorCommand, Mirrored, SourceTopic, Stage};
 use highwater_metadata::{Command, MetadataImage, MetadataRecord, Topic};
 use highwater_routing::topology::Change;
 use highwater_runtime::blocking;
-use highwater_types::TopicId;
+use highwater_types::{FeatureLevel, Offset, TopicId};
 
 use super::Follower;
 use crate::mirrors::cut::Cut;
 use crate::mirrors::survey::{Survey, omission};
-use crate::mirrors::{SourceResult, Trouble, standby};
+use crate::mirrors::{Bound, SourceResult, Trouble, standby};
 use crate::{ApiError, Service};
 
 /// A broker that has just started may not know all topics, so one answer without a topic is not believed.
@@ -31,6 +31,12 @@ pub(super) struct Discards {
 fn is_queue(image: &MetadataImage, topic: &Topic) -> bool {
     let is_declared = image.topology().queue_of_topic(topic.id).is_some_and(|queue| !queue.is_adopted());
     is_declared || image.owning_group(topic.id).is_some() || topic.settings.frees_records()
+}
+
+async fn starts_of(survey: &Survey<'_>, topic: &SourceTopic) -> SourceResult<Vec<Offset>> {
+    let located: Vec<_> =
+        (0..topic.partitions).map(|it| survey.layout.locate(topic.name.as_str(), topic.id, it)).collect();
+    survey.link.offsets(Bound::Start, &located).await.into_iter().collect()
 }
 
 impl Discards {
@@ -70,13 +76,16 @@ impl Follower {
         let gone = gone.and(Box::pin(self.discard(service, survey)).await);
         let (topics, mut omissions) = survey.topics(&mut self.settings, service.audit.topic()).await?;
         let mut result = gone;
-        for topic in topics {
+        for mut topic in topics {
             let is_due = image.topic(&topic.name).map_or(mirror.phase.follows(), |here| {
                 let differs =
                     |copy: &Mirrored| copy.settings != topic.settings || here.partition_count() < topic.partitions;
                 here.as_copy().is_some_and(|copy| copy.stage.copies() && differs(copy))
             });
             let name = topic.name.clone();
+            if is_due && image.topic(&name).is_none() && image.feature_level() >= FeatureLevel::MIRRORED_CONSUMERS {
+                topic.starts = starts_of(survey, &topic).await.unwrap_or_default();
+            }
             match if is_due { service.change_mirror(&mirror.name, MirrorCommand::Follow(topic)).await } else { Ok(()) }
             {
                 Err(error) if error.code.is_retryable() => result = Err(error.into()),

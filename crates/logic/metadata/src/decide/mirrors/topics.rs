@@ -49,7 +49,7 @@ fn create(
         Phase::Promoting => Stage::Promoting,
         Phase::Paused | Phase::Finished => return Ok(Vec::new()),
     };
-    let SourceTopic { name, id: source_id, partitions, settings } = source.clone();
+    let SourceTopic { name, id: source_id, partitions, settings, starts } = source.clone();
     let new = CreateTopic {
         name,
         partitions,
@@ -58,7 +58,7 @@ fn create(
         is_validate_only: false,
     };
     let mirrored =
-        Arc::new(Mirrored { mirror: mirror.name.clone(), source_id, stage, settings, ..Mirrored::default() });
+        Arc::new(Mirrored { mirror: mirror.name.clone(), source_id, stage, settings, starts, ..Mirrored::default() });
     let mut records = topics::create(image, &new, None, context)?.records;
     for record in &mut records {
         if let MetadataRecord::TopicCreated(topic) = record {
