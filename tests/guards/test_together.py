@@ -74,7 +74,7 @@ def check_disconnected(within, listener, count, misuse):
                 misuse(stack.enter_context(within.connect(listener)), APP)
         until("the log names the user", lambda: re.search(f"has disconnected the user.*{APP}", within.nodes.log()))
         assert [other.client_id() for other in pool] == ids
-    within.check_writes()
+    assert "panicked" not in within.nodes.log()
 
 
 def test_a_user_whose_connections_fill_the_memory_is_disconnected():
@@ -94,7 +94,7 @@ def test_a_user_that_reads_none_of_its_long_lists_is_disconnected(scene):  # noq
     produce(scene, STREAM, 50_000)
     while scene.redis(APP).xreadgroup(APP, "c" * 100, {STREAM: ">"}, 10_000):
         pass
-    check_disconnected(scene, "redis", 150, list_pending)
+    assert scene.withstands("XPENDING", lambda: check_disconnected(scene, "redis", 150, list_pending)) is None
 
 
 def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811

@@ -5,6 +5,8 @@ use std::pin::pin;
 use futures_util::future::BoxFuture;
 use highwater_groups::queue::{GroupId, QueueConfig, WorkerId, limits};
 use highwater_metadata::Access;
+use highwater_runtime::admission::BytePermit;
+use highwater_runtime::step_aside;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read};
 use highwater_types::{ErrorCode, Operation, RecordId};
 
@@ -39,6 +41,17 @@ pub struct Pending {
     pub state: GroupState,
     pub assignees: Vec<Assignee>,
     pub messages: Vec<Assigned>,
+    _place: Option<BytePermit>,
+}
+
+impl Pending {
+    /// The most messages that are encoded on a thread for requests.
+    const SHORT_MAX: usize = 2_000;
+
+    /// Lets a front encode the list without holding up other clients, and then frees its place.
+    pub fn encode(self, encode: impl FnOnce(&Self)) {
+        step_aside(self.messages.len() > Self::SHORT_MAX, || encode(&self));
+    }
 }
 
 impl Stream {
@@ -78,11 +91,15 @@ impl Group {
         self.call(call).await
     }
 
-    /// Does the same for a list of assigned messages, which can be long.
-    async fn ask_for_list(&self, action: &'static str, operation: Operation, call: StreamCall) -> Result<StreamReply> {
+    /// Does the same for a list of assigned messages, which can be long, and returns its place.
+    async fn ask_for_list(
+        &self,
+        action: &'static str,
+        operation: Operation,
+        call: StreamCall,
+    ) -> Result<(StreamReply, Option<BytePermit>)> {
         let call = pin!(self.ask(action, operation, call));
-        let (reply, _place) = self.stream.service.once_with_answer_place("assignments", call).await?;
-        Ok(reply)
+        self.stream.service.once_with_answer_place("assignments", call).await
     }
 
     /// Makes a call that the audit records.
@@ -173,7 +190,8 @@ impl Group {
                 )));
             }
             let transfer = Transfer { to: (!is_release).then(|| self.worker.clone()), ..transfer };
-            let reply = self.ask_for_list("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
+            let (reply, _place) =
+                self.ask_for_list("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
             Ok((reply.assigned, reply.next))
         })
     }
@@ -200,9 +218,9 @@ impl Group {
     }
 
     /// Returns the assigned messages in a span that have been idle for long enough, with `is_own` only those of the worker.
-    pub fn pending(&self, span: Span, is_own: bool, idle_ms_min: u64) -> BoxFuture<'_, Result<Vec<Assigned>>> {
+    pub fn pending(&self, span: Span, is_own: bool, idle_ms_min: u64) -> BoxFuture<'_, Result<Pending>> {
         let assignee = is_own.then(|| self.worker.clone());
-        Box::pin(async move { Ok(self.list(span, assignee, idle_ms_min, false).await?.messages) })
+        Box::pin(self.list(span, assignee, idle_ms_min, false))
     }
 
     async fn list(
@@ -214,7 +232,7 @@ impl Group {
     ) -> Result<Pending> {
         let span = Span { max: span.max.min(PENDING_MAX + 1), ..span };
         let call = StreamCall::Pending { span, assignee, idle_ms_min, has_assignees };
-        let mut reply = self.ask_for_list("describe_queue", Describe, call).await?;
+        let (mut reply, place) = self.ask_for_list("describe_queue", Describe, call).await?;
         if reply.assigned.len() > PENDING_MAX {
             return Err(ApiError::invalid(format!(
                 "an answer has at most {PENDING_MAX} pending entries; ask for fewer"
@@ -222,7 +240,7 @@ impl Group {
         }
         let state =
             reply.groups.pop().ok_or_else(|| ApiError::new(ErrorCode::Internal, "the leader has named no group"))?;
-        Ok(Pending { state, assignees: reply.assignees, messages: reply.assigned })
+        Ok(Pending { state, assignees: reply.assignees, messages: reply.assigned, _place: place })
     }
 
     /// Makes the worker an assignee without messages. Returns false if it is one already.

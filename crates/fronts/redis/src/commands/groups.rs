@@ -98,13 +98,17 @@ pub(super) async fn pending(mut call: Call<'_>) -> Result<()> {
     let (first, last) = (args::first_id(call.args.word()?)?, args::last_id(call.args.word()?)?);
     let (span, consumer) =
         (Span { first, last, max: amount(call.args.integer()?), is_reversed: false }, call.args.next());
-    let messages =
+    let pending =
         call.group(key, name, consumer)?.pending(span, consumer.is_some(), idle_ms_min).await.map_err(worded)?;
-    call.reply().list(&messages, |reply, message| {
+    pending.encode(|pending| write_messages(call.reply(), &pending.messages));
+    Ok(())
+}
+
+fn write_messages(reply: &mut Reply, messages: &[Assigned]) {
+    reply.list(messages, |reply, message| {
         let idle_ms = if message.assignee.is_some() { i128::from(message.idle_ms) } else { -1 };
         reply.array(4).id(message.id).bulk(consumer_of(message)).integer(idle_ms).integer(message.deliveries)
     });
-    Ok(())
 }
 
 pub(super) fn consumer_of(message: &Assigned) -> Vec<u8> {

@@ -99,30 +99,35 @@ fn write_position<'a>(reply: &'a mut Reply, group: &GroupState) -> &'a mut Reply
 /// Writes the entries and the groups of the full form, with up to `max` elements in each list.
 async fn write_lists(stream: &Stream, max: usize, reply: &mut Reply) -> Result<()> {
     reply.bulk("entries").entries(stream.range(Span::from(RecordId::MIN, max)).await?.unwrap_or_default());
-    let (groups, now) = (stream.groups().await?.unwrap_or_default(), stream.now().as_ms());
-    let time = |ms_ago: u64| now.saturating_sub_unsigned(ms_ago).max(0);
+    let groups = stream.groups().await?.unwrap_or_default();
+    let now = stream.now().as_ms();
     reply.bulk("groups").array(groups.len());
     for GroupState { name, .. } in groups {
         // The lists of the consumers are made from that of the group.
         let group = stream.clone().group(name.as_str(), None)?;
-        let Pending { state, assignees, messages } = group.describe(max.max(PENDING_MAX)).await?;
-        write_position(reply.map(8).bulk("name").bulk(unescape(name.as_str())), &state)
-            .bulk("pel-count")
-            .integer(state.assigned);
-        reply.bulk("nacked-count").integer(state.assigned.saturating_sub(assignees.iter().map(|it| it.messages).sum()));
-        reply.bulk("pending").list(messages.get(..max).unwrap_or(&messages), |reply, it| {
-            reply.array(4).id(it.id).bulk(consumer_of(it)).integer(time(it.idle_ms)).integer(it.deliveries)
-        });
-        let mut by_consumer = std::collections::BTreeMap::<_, Vec<&Assigned>>::new();
-        messages.iter().for_each(|message| by_consumer.entry(message.assignee.as_ref()).or_default().push(message));
-        reply.bulk("consumers").list(&assignees, |reply, Assignee { name, messages, idle_ms, inactive_ms }| {
-            reply.map(5).bulk("name").bulk(unescape(name.as_str())).bulk("seen-time").integer(time(*idle_ms));
-            reply.bulk("active-time").integer(inactive_ms.map_or(-1, time)).bulk("pel-count").integer(*messages);
-            let own = by_consumer.get(&Some(name)).map_or(&[][..], |own| own.get(..max).unwrap_or(own));
-            reply
-                .bulk("pending")
-                .list(own, |reply, it| reply.array(3).id(it.id).integer(time(it.idle_ms)).integer(it.deliveries))
-        });
+        let _written = stream.reader_memory().overdraw(reply.bytes.len());
+        group.describe(max.max(PENDING_MAX)).await?.encode(|pending| write_group(reply, pending, max, now));
     }
     Ok(())
+}
+
+fn write_group(reply: &mut Reply, Pending { state, assignees, messages, .. }: &Pending, max: usize, now: i64) {
+    let time = |ms_ago: u64| now.saturating_sub_unsigned(ms_ago).max(0);
+    write_position(reply.map(8).bulk("name").bulk(unescape(state.name.as_str())), state)
+        .bulk("pel-count")
+        .integer(state.assigned);
+    reply.bulk("nacked-count").integer(state.assigned.saturating_sub(assignees.iter().map(|it| it.messages).sum()));
+    reply.bulk("pending").list(messages.get(..max).unwrap_or(messages), |reply, it| {
+        reply.array(4).id(it.id).bulk(consumer_of(it)).integer(time(it.idle_ms)).integer(it.deliveries)
+    });
+    let mut by_consumer = std::collections::BTreeMap::<_, Vec<&Assigned>>::new();
+    messages.iter().for_each(|message| by_consumer.entry(message.assignee.as_ref()).or_default().push(message));
+    reply.bulk("consumers").list(assignees, |reply, Assignee { name, messages, idle_ms, inactive_ms }| {
+        reply.map(5).bulk("name").bulk(unescape(name.as_str())).bulk("seen-time").integer(time(*idle_ms));
+        reply.bulk("active-time").integer(inactive_ms.map_or(-1, time)).bulk("pel-count").integer(*messages);
+        let own = by_consumer.get(&Some(name)).map_or(&[][..], |own| own.get(..max).unwrap_or(own));
+        reply
+            .bulk("pending")
+            .list(own, |reply, it| reply.array(3).id(it.id).integer(time(it.idle_ms)).integer(it.deliveries))
+    });
 }
