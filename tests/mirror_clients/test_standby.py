@@ -291,7 +291,7 @@ def test_the_lag_stays_known_while_the_source_creates_topics(start):
     def has_copied(count):
         status = mirror.status()
         assert status["lag_ms"] is not None
-        return [topic["partitions"][0]["lag_ms"] is not None for topic in status["topics"]] == [True] * count
+        return [topic["lag_records"] for topic in status["topics"]] == [0] * count
 
     for count in (1, 2):
         source.command(f"topic create new{count} -p 1")
