@@ -88,7 +88,9 @@ def _log_in(link: socket.socket, frames: BinaryIO, user: str | None) -> None:
     link.sendall(b"AMQP\0\0\x09\x01")
     if user:
         login = sized(b"") + _short("PLAIN") + sized(f"\0{user}\0{PASSWORD}".encode()) + _short("en_US")
-        link.sendall(_method((10, 11), login) + _method((10, 31), struct.pack(">HIH", CHANNELS_MAX, FRAME_BYTES_MAX, 0)))
+        link.sendall(
+            _method((10, 11), login) + _method((10, 31), struct.pack(">HIH", CHANNELS_MAX, FRAME_BYTES_MAX, 0))
+        )
         link.sendall(_method((10, 40), _short("/") + bytes(2)) + _method((20, 10), b"\0"))
         _read_until(frames, (20, 11))
 

@@ -25,6 +25,20 @@ impl Service {
         let _has_one = self.request.answer_place.set(place);
     }
 
+    /// Takes a place for a request that describes groups. These have places of their own, because they keep them however long
+    /// a coordinator takes.
+    pub(crate) async fn keep_place_for_groups(&self) -> Result<()> {
+        if !self.request.answer_place.initialized() {
+            self.keep_answer_place(self.place_of_kind("groups").await?);
+        }
+        Ok(())
+    }
+
+    async fn place_of_kind(&self, kind: &str) -> Result<Option<BytePermit>> {
+        let Some(holder) = self.holder() else { return Ok(None) };
+        Ok(Some(self.budgets.share(Budget::FetchedAnswers, Some(&holder.part(kind))).acquire(1).await?))
+    }
+
     /// Fetches an answer that can be fetched again. One that waits for the bucket or for a frozen node gives its place up, so that
     /// it does not delay the user's receives. If no place is free afterwards, it is fetched once more, and keeps its place then.
     pub(crate) async fn with_answer_place<T, F: Future<Output = Result<T>>>(&self, fetch: impl Fn() -> F) -> Result<T> {
@@ -55,11 +69,10 @@ impl Service {
         kind: &str,
         mut fetching: Pin<&mut impl Future<Output = Result<T>>>,
     ) -> Result<(T, Option<BytePermit>)> {
-        if let Some(holder) = self.holder() {
-            let place = self.budgets.share(Budget::FetchedAnswers, Some(&holder.part(kind))).acquire(1).await?;
-            if let Ok(answer) = timeout(PLACE_TIMEOUT, &mut fetching).await {
-                return Ok((answer?, Some(place)));
-            }
+        if let Some(place) = self.place_of_kind(kind).await?
+            && let Ok(answer) = timeout(PLACE_TIMEOUT, &mut fetching).await
+        {
+            return Ok((answer?, Some(place)));
         }
         Ok((fetching.await?, None))
     }

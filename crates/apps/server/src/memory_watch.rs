@@ -34,6 +34,8 @@ enum Level {
 struct Marks {
     short: u64,
     critical: u64,
+    /// From here on, further growth disconnects a user however little of it is counted.
+    last_resort: u64,
     /// An amount that makes no difference. A shortage ends only this far below its mark, and clients with less stay connected.
     margin: u64,
 }
@@ -41,7 +43,12 @@ struct Marks {
 impl Marks {
     fn below(limit: u64) -> Self {
         let reserve = RESERVE_BYTES_MIN.clamp(limit / 8, limit / 4);
-        Self { short: limit - 2 * reserve, critical: limit - reserve, margin: reserve / 16 }
+        Self {
+            short: limit - 2 * reserve,
+            critical: limit - reserve,
+            last_resort: limit - reserve / 2,
+            margin: reserve / 16,
+        }
     }
 
     fn level(self, used: u64, before: Level) -> Level {
@@ -52,6 +59,14 @@ impl Marks {
         } else {
             Level::Normal
         }
+    }
+
+    /// Returns the least that a user has to hold to be disconnected.
+    fn bytes_of_culprit(self, used: u64, disconnected_at: u64) -> usize {
+        if used >= self.last_resort.max(disconnected_at + self.margin) {
+            return 0;
+        }
+        usize::try_from(self.margin).unwrap_or(usize::MAX)
     }
 
     /// Returns a time in which the memory cannot become critical.
@@ -70,8 +85,14 @@ impl MemoryWatch {
     /// A node runs without the watch on a system that does not report its memory.
     pub(crate) fn start(limit_bytes: u64, shortage: Shortage, host: Host) -> Self {
         let (running, stopped) = sync_channel(0);
-        let mut watch =
-            Watch { marks: Marks::below(limit_bytes), level: Level::Normal, trim_in: Duration::ZERO, shortage, host };
+        let mut watch = Watch {
+            marks: Marks::below(limit_bytes),
+            level: Level::Normal,
+            trim_in: Duration::ZERO,
+            disconnected_at: 0,
+            shortage,
+            host,
+        };
         let warn = |error: io::Error| tracing::warn!(%error, "limits.process_bytes is not enforced");
         let run = move || loop {
             let pause = match watch.look() {
@@ -93,6 +114,8 @@ struct Watch {
     marks: Marks,
     level: Level,
     trim_in: Duration,
+    /// The size at the last disconnection since the memory has become critical.
+    disconnected_at: u64,
     shortage: Shortage,
     host: Host,
 }
@@ -102,10 +125,12 @@ impl Watch {
     fn look(&mut self) -> Result<Duration, UsageError> {
         let used = self.measure()?;
         self.enter(self.marks.level(used, self.level), used);
-        let bytes_min = usize::try_from(self.marks.margin).unwrap_or(usize::MAX);
+        let bytes_min = self.marks.bytes_of_culprit(used, self.disconnected_at);
         if self.level < Level::Critical {
+            self.disconnected_at = 0;
             self.host.admit_all_users();
         } else if self.host.disconnect_largest(bytes_min) {
+            self.disconnected_at = used;
             // What this frees must not count against the next user.
             self.trim_in = Duration::ZERO;
         }
@@ -154,6 +179,12 @@ mod tests {
         let marks = [256, 512, 1_024, 8_192].map(|mib| Marks::below(mib << 20));
         assert_eq!(marks.map(|it| it.short >> 20), [128, 256, 768, 6_144]);
         assert_eq!(marks.map(|it| it.critical >> 20), [192, 384, 896, 7_168]);
+    }
+
+    #[test]
+    fn a_user_with_little_is_disconnected_only_while_the_last_memory_is_being_taken() {
+        let least = |used: u64, before: u64| Marks::below(512 << 20).bytes_of_culprit(used << 20, before << 20) >> 20;
+        assert_eq!([least(400, 0), least(450, 0), least(455, 450), least(460, 450)], [8, 0, 8, 0]);
     }
 
     #[test]

@@ -11,6 +11,9 @@ use super::Client;
 use crate::permissions::Needs as _;
 use crate::{Answer, Result};
 
+/// An estimate of the memory of an operation, which no budget counts while it runs.
+const CALL_BYTES: usize = 32 << 10;
+
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
 /// would have an unknown outcome, and nothing here waits for long, unless the node is cut off from its cluster.
 macro_rules! calls {
@@ -24,6 +27,7 @@ macro_rules! calls {
                         false => stringify!($name),
                     };
                     let grant = self.0.authorize_request(action, &request)?;
+                    let _running = self.0.reader_memory().overdraw(CALL_BYTES);
                     grant.end(self.0.unless_isolated(stringify!($name), pin!(self.0.$name(request))).await)
                 })
             }
