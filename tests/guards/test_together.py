@@ -9,7 +9,6 @@ import pytest
 from redis import ResponseError
 
 import over_grpc
-from clusters import running
 from nodes import until
 from over_amqp import leak_channels, leave_frame_incomplete
 from scene import APP, PASSWORD, SETTINGS, STREAM, Scene
@@ -78,9 +77,9 @@ def check_disconnected(within, listener, count, misuse):
     assert "panicked" not in within.nodes.log()
 
 
-def test_a_user_whose_connections_fill_the_memory_is_disconnected():
-    with running(1, SETTINGS | {"limits.process_bytes": "128MiB"}) as nodes:
-        check_disconnected(Scene(nodes, 0, 1), "amqp", 850, leave_frame_incomplete)
+def test_a_user_whose_connections_fill_the_memory_is_disconnected(start):
+    nodes = start(1, SETTINGS | {"limits.process_bytes": "128MiB"})
+    check_disconnected(Scene(nodes, 0, 1), "amqp", 850, leave_frame_incomplete)
 
 
 def test_a_user_that_leaks_channels_and_connects_again_is_disconnected(scene):  # noqa: F811
@@ -116,19 +115,19 @@ def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
     scene.check_writes()
 
 
-def test_many_descriptions_of_a_large_group_take_turns():
-    with running(1, SETTINGS | {"limits.replicas": 300}) as nodes:
-        wide = Scene(nodes, 0, 1)
-        wide.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 200})
-        with over_grpc.connect(wide) as link:
+def test_many_descriptions_of_a_large_group_take_turns(start):
+    nodes = start(1, SETTINGS | {"limits.replicas": 300})
+    wide = Scene(nodes, 0, 1)
+    wide.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 200})
+    with over_grpc.connect(wide) as link:
 
-            def call(method, fields):
-                request = over_grpc.encode({"group=1": "app-large"} | fields)
-                return len(over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request))
+        def call(method, fields):
+            request = over_grpc.encode({"group=1": "app-large"} | fields)
+            return len(over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request))
 
-            for partition in range(200):
-                offset = {"topic=1": "app-wide", "partition=2": partition, "metadata=5": "m" * 4_000}
-                assert call("CommitOffsets", {"offsets=2": [offset]}) == 0
-            fill_sets(wide.redis(APP))
-            with ThreadPoolExecutor(250) as pool:
-                assert min(pool.map(lambda _: call("DescribeGroup", {}), range(250))) > 800_000
+        for partition in range(200):
+            offset = {"topic=1": "app-wide", "partition=2": partition, "metadata=5": "m" * 4_000}
+            assert call("CommitOffsets", {"offsets=2": [offset]}) == 0
+        fill_sets(wide.redis(APP))
+        with ThreadPoolExecutor(250) as pool:
+            assert min(pool.map(lambda _: call("DescribeGroup", {}), range(250))) > 800_000
