@@ -13,13 +13,15 @@ use crate::Service;
 impl Service {
     /// Asks the source what a mirror would copy, and completes a new mirror by the answers.
     pub(super) async fn plan(&self, mirror: &mut Mirror, is_dry_run: bool) -> SourceResult<v1::MirrorPlan> {
-        let (link, image) = (Link::new(self.mirrors.dialer.get().cloned(), mirror), self.router.image());
+        let link = Link::new(self.mirrors.dialer.get().cloned(), mirror);
+        let image = self.router.image();
         let (layout, address) = link.layout(None).await?;
         if image.cluster().is_some_and(|own| own.to_string() == layout.cluster) {
             return Err(super::Trouble::Invalid.with(format!("{address} belongs to this cluster")));
         }
         mirror.source_cluster.clone_from(&layout.cluster);
-        let (mut plan, mut replaced) = (v1::MirrorPlan::default(), Vec::new());
+        let mut plan = v1::MirrorPlan::default();
+        let mut replaced = Vec::new();
         if mirror.is_standby {
             let source = standby::definitions(&link, &address, None).await?.unwrap_or_default();
             (replaced, mirror.own_users) =
@@ -32,8 +34,9 @@ impl Service {
         plan.omissions = [omissions, omitted_rules].concat();
         let is_new = image.mirror(&mirror.name).is_none();
         let reason = "its password and its rights here are replaced by those at the source";
-        let replaced = replaced.into_iter().filter(|_| is_new);
-        plan.omissions.extend(replaced.map(|user| omission("user", user, reason)));
+        if is_new {
+            plan.omissions.extend(replaced.into_iter().map(|user| omission("user", user, reason)));
+        }
         plan.acls += rules.map_or(0, |rules| rules.len() as u64);
         for (_, groups) in survey.groups().await {
             let groups = groups?;

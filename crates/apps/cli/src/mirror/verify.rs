@@ -70,7 +70,10 @@ async fn compare_states(
 }
 
 pub(super) async fn run(admin: &Admin, name: &str, named: &[String], output: OutputArgs) -> Result<(), CliError> {
-    let (mirror, mut equal, mut removed, mut differences) = (status(admin, name).await?, 0, 0, Vec::new());
+    let mirror = status(admin, name).await?;
+    let mut equal = 0;
+    let mut removed = 0;
+    let mut differences = Vec::new();
     if let Some(unknown) = named.iter().find(|named| mirror.topics.iter().all(|topic| topic.name != **named)) {
         return Err(CliError::NotThere(format!("mirror '{name}' has no topic '{unknown}'")));
     }

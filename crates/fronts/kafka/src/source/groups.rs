@@ -211,7 +211,8 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
 fn read_positions(body: &mut Reader) -> Result<SourceResult<Vec<Position>>, Malformed> {
     let _throttle = body.i32()?;
     let topics = body.topics(|it| Ok((it.i32()?, it.i64()?, it.i32()?, it.nullable_text()?, it.i16()?)))?;
-    let (mut positions, mut result) = (Vec::new(), checked(body.i16()?));
+    let mut result = checked(body.i16()?);
+    let mut positions = Vec::new();
     for (topic, partitions) in topics.into_iter().filter(|(topic, _)| topic.len() <= NAME_BYTES_MAX) {
         for (number, offset, _epoch, metadata, code) in partitions {
             result = result.and(checked(code));
