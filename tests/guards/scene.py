@@ -9,7 +9,7 @@ import re
 import resource
 import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,7 @@ from nodes import SECONDS_MAX, Nodes, until
 
 ROOT = Path(__file__).parents[2]
 MEMORY_BYTES = 512 << 20
+RUNAWAY_BYTES = 4 * MEMORY_BYTES
 SETTINGS = {"limits.process_bytes": "512MiB", "limits.threads": 1, "limits.replicas": 40}
 PASSWORD = "only-a-test"
 # The restricted user. It may do everything to what begins with its name.
@@ -93,7 +94,20 @@ class Scene:
 
     def _cap(self) -> None:
         resource.prlimit(self.nodes.pid(), resource.RLIMIT_CORE, (0, 0))
-        resource.prlimit(self.nodes.pid(), resource.RLIMIT_DATA, (MEMORY_BYTES, MEMORY_BYTES))
+        resource.prlimit(self.nodes.pid(), resource.RLIMIT_DATA, (MEMORY_BYTES, RUNAWAY_BYTES))
+
+    @contextlib.contextmanager
+    def resident_within(self, limit: int) -> Iterator[None]:
+        """Check the peak of resident memory, as a cgroup would, for a node that is driven close to its limit.
+
+        The usual cap also counts addresses that the allocator has given back or never touched.
+        """
+        resource.prlimit(self.nodes.pid(), resource.RLIMIT_DATA, (RUNAWAY_BYTES, RUNAWAY_BYTES))
+        yield
+        kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{self.nodes.pid()}/status").read_text()))
+        peak = (int(kib["VmHWM"]) - int(kib["RssFile"]) - int(kib["RssShmem"])) << 10
+        print(f"peak: {peak >> 20} MiB")
+        assert peak <= limit
 
     def arrange(self) -> None:
         """Remove the topics that requests have created, and create what they have deleted."""

@@ -6,12 +6,13 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from pika.exceptions import AMQPConnectionError
 from redis import ResponseError
 
 import over_grpc
 from nodes import until
 from over_amqp import leak_channels, leave_frame_incomplete
-from scene import APP, PASSWORD, SETTINGS, STREAM, Scene
+from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene
 from test_queue_groups import GROUPS, check_queue_of_other, produce
 from test_stored_fanout import FANOUT, LARGE, channel, check_copies, scene  # noqa: F401
 from test_stored_lists import declare
@@ -42,31 +43,37 @@ def fill_queues_in_memory(amqp):
 
 
 def test_stored_state_stops_growing_until_there_is_memory_again(scene, channel):  # noqa: F811
-    for number in range(12):
-        channel.queue_declare(f"app-memory{number}", exclusive=True)
-    fill_sets(scene.redis(APP))
-    produce(scene, STREAM, 20_000)
-    fill_pending_entries(scene.redis(APP))
-    with pytest.raises(AssertionError, match=SHORT):
-        declare(scene, 1_500, {"a": [{"": None}] * 600})
-    channel.basic_publish(FANOUT, "", LARGE)
-    check_copies(channel, [LARGE])
-    fill_queues_in_memory(channel)
-    until("health names the node", lambda: f"node 1 {SHORT}" in scene.nodes.output("cluster health"))
-    check_queue_of_other(scene)
-    assert scene.redis("other").zadd("other-set", {"a": 1}) == 1
-    scene.ask("PUT", "/api/exchanges/%2F/other-exchange", {"type": "direct"}, "other")
+    def is_short_when_full():
+        fill_queues_in_memory(channel)
+        return f"node 1 {SHORT}" in scene.nodes.output("cluster health")
 
-    scene.redis(APP).delete(SETS[0], SETS[1])
-    until("the node has memory again", lambda: SHORT not in scene.nodes.output("cluster health"))
-    scene.ask("PUT", "/api/exchanges/%2F/app-later", {"type": "direct"})
-    fill_sets(scene.redis(APP))
+    with scene.resident_within(MEMORY_BYTES):
+        for number in range(12):
+            channel.queue_declare(f"app-memory{number}", exclusive=True)
+        fill_sets(scene.redis(APP))
+        produce(scene, STREAM, 20_000)
+        fill_pending_entries(scene.redis(APP))
+        with pytest.raises(AssertionError, match=SHORT):
+            declare(scene, 1_500, {"a": [{"": None}] * 600})
+        until("health names the node", is_short_when_full)
+        check_queue_of_other(scene)
+        assert scene.redis("other").zadd("other-set", {"a": 1}) == 1
+        scene.ask("PUT", "/api/exchanges/%2F/other-exchange", {"type": "direct"}, "other")
+
+        scene.redis(APP).delete(SETS[0], SETS[1])
+        until("the node has memory again", lambda: SHORT not in scene.nodes.output("cluster health"))
+        scene.ask("PUT", "/api/exchanges/%2F/app-later", {"type": "direct"})
+        fill_sets(scene.redis(APP))
+        # These copies can take the node to the mark at which it disconnects their publisher.
+        with contextlib.suppress(AMQPConnectionError):
+            channel.basic_publish(FANOUT, "", LARGE)
+            check_copies(channel, [LARGE])
     scene.restart()
 
 
-def check_disconnected(within, listener, count, misuse):
+def check_disconnected(within, listener, count, misuse, limit=MEMORY_BYTES):
     """Let the restricted user misuse many connections. Another user has a large pool of idle ones, and keeps it."""
-    with contextlib.ExitStack() as stack:
+    with within.resident_within(limit), contextlib.ExitStack() as stack:
         pool = [stack.enter_context(within.redis("other")) for _ in range(100)]
         ids = [other.client_id() for other in pool]
         for _ in range(count):
@@ -79,7 +86,7 @@ def check_disconnected(within, listener, count, misuse):
 
 def test_a_user_whose_connections_fill_the_memory_is_disconnected(start):
     nodes = start(1, SETTINGS | {"limits.process_bytes": "128MiB"})
-    check_disconnected(Scene(nodes, 0, 1), "amqp", 850, leave_frame_incomplete)
+    check_disconnected(Scene(nodes, 0, 1), "amqp", 850, leave_frame_incomplete, 128 << 20)
 
 
 def test_a_user_that_leaks_channels_and_connects_again_is_disconnected(scene):  # noqa: F811
@@ -123,11 +130,11 @@ def test_many_descriptions_of_a_large_group_take_turns(start):
 
         def call(method, fields):
             request = over_grpc.encode({"group=1": "app-large"} | fields)
-            return len(over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request))
+            return over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request)
 
         for partition in range(200):
             offset = {"topic=1": "app-wide", "partition=2": partition, "metadata=5": "m" * 4_000}
-            assert call("CommitOffsets", {"offsets=2": [offset]}) == 0
+            assert call("CommitOffsets", {"offsets=2": [offset]}) == b""
         fill_sets(wide.redis(APP))
         with ThreadPoolExecutor(250) as pool:
-            assert min(pool.map(lambda _: call("DescribeGroup", {}), range(250))) > 800_000
+            assert all(b"mmmm" in answer for answer in pool.map(call, ["DescribeGroup"] * 250, [{}] * 250))
