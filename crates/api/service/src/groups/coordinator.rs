@@ -37,6 +37,7 @@ impl Service {
 
     /// Lists the groups that this node coordinates and the client may see, sorted by name.
     pub(crate) async fn group_overviews(&self) -> Result<Vec<GroupOverview>> {
+        self.keep_place_for_groups().await?;
         let mut groups = Vec::new();
         for number in 0..coordinators::count(&self.router).unwrap_or(0) {
             // The node that leads the coordinator lists its groups.
@@ -150,6 +151,7 @@ impl CoordinatedGroup<'_> {
         partitions: Option<Vec<TopicPartition>>,
     ) -> Result<Vec<(TopicPartition, Option<CommittedOffset>)>> {
         self.handle.confirm().await?;
+        self.service.keep_place_for_groups().await?;
         match self.ask(Command::FetchOffsets { group: self.id.clone(), partitions }).await? {
             Answer::Fetch(offsets) => Ok(offsets?),
             other => Err(mismatched(&other)),
@@ -204,6 +206,7 @@ impl CoordinatedGroup<'_> {
     }
 
     async fn description(&self) -> Result<Description> {
+        self.service.keep_place_for_groups().await?;
         self.handle.confirm().await?;
         match self.ask(Command::DescribeGroup { group: self.id.clone() }).await? {
             Answer::Describe(found) => Ok(found?),
