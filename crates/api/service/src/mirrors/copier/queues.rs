@@ -25,6 +25,8 @@ const BYTES_PER_MS: usize = 4 << 10;
 /// The time without a lease or a change of its queues after which a source counts as having no workers.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 4_096;
+/// While the held states have this size, only those that a cut waits for are read.
+const HELD_BYTES_MAX: usize = 256 << 20;
 
 /// A state of the queues that is read and not adopted.
 pub(super) struct Held {
@@ -63,12 +65,14 @@ impl Copier {
         let now = self.now();
         let at = Uptime::now(&self.service.clock);
         let board = locked(&self.board);
+        let held = self.parts.values().filter_map(|part| part.held.as_ref()?.state.image.as_ref());
+        let has_room = held.map(Bytes::len).sum::<usize>() < HELD_BYTES_MAX;
         let mut due = Vec::new();
         for (id, part) in self.parts.iter().filter(|(_, it)| it.stage.copies() && !it.is_adopting) {
             let Some((_, place)) = part.route.as_ref().filter(|(leader, _)| leader == address) else { continue };
             let unsaved_skips = board.partitions.get(id).filter(|it| it.lacks_saved_messages).map(|it| it.skips);
             // A state that is always replaced by a newer one would never be adopted behind a slow link.
-            let is_wanted = now >= part.queues_due && (part.held.is_none() || unsaved_skips.is_some());
+            let is_wanted = now >= part.queues_due && ((has_room && part.held.is_none()) || unsaved_skips.is_some());
             if is_wanted
                 && !matches!(part.step, Step::New | Step::Confirming)
                 && part.handle.source_end().is_some()

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_types::{TopicId, message};
+use tokio::task::AbortHandle;
 
 use crate::locked;
 
@@ -30,6 +31,14 @@ struct Offer {
     /// The standbys that have not read its last piece.
     readers: usize,
     was_read: bool,
+    expiry: AbortHandle,
+}
+
+impl Drop for Offer {
+    /// The timer must not act on a later offer of the same state.
+    fn drop(&mut self) {
+        self.expiry.abort();
+    }
 }
 
 #[derive(Debug, Default)]
@@ -44,8 +53,8 @@ impl Offers {
         let first = image.slice(..PIECE_BYTES);
         let mut offers = locked(&self.0);
         let offer = offers.entry(id).or_insert_with(|| {
-            tokio::spawn(Self(Arc::clone(&self.0)).expire(id));
-            Offer { image, readers: 0, was_read: false }
+            let expiry = tokio::spawn(Self(Arc::clone(&self.0)).expire(id)).abort_handle();
+            Offer { image, readers: 0, was_read: false, expiry }
         });
         offer.readers += 1;
         offer.was_read = true;
@@ -97,6 +106,8 @@ mod tests {
         assert!(image == read);
         assert!(offers.piece(id, 0).is_none());
         offers.begin(id, image);
+        tokio::time::sleep(IDLE_TIME / 2).await;
+        assert!(offers.piece(id, 0).is_some(), "the timer of the first offer has ended with it");
         tokio::time::sleep(3 * IDLE_TIME).await;
         assert!(offers.piece(id, 0).is_none());
     }
