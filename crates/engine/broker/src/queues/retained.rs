@@ -57,10 +57,10 @@ pub(super) fn scan_retained(queue: &Queue, name: &ScannedGroup, wanted: OffsetRa
     scan
 }
 
-/// Scans the retained copies in a range of the log that a failover has taken over. The source may have freed their records
-/// before they were copied. The range of the result reaches up to the next such copy.
+/// Scans the retained copies in a range of the log. The source of a standby may have freed their records before they were
+/// copied. The range of the result reaches up to the next such copy.
 pub(super) fn scan_holes(queue: &Queue, name: &ScannedGroup, wanted: OffsetRange, log_start: Offset) -> Option<Scan> {
-    if !(log_start..queue.delivered_below()).contains(&wanted.start) {
+    if wanted.start < log_start || queue.retained_in(OffsetRange::new(wanted.start, Offset::MAX)).next().is_none() {
         return None;
     }
     let next = queue.retained_in(OffsetRange::new(wanted.end, Offset::MAX)).next();

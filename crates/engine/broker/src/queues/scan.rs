@@ -134,10 +134,38 @@ pub(super) fn unreadable(offset: Offset, error: &BatchError) -> Unreadable {
 
 #[cfg(test)]
 mod tests {
+    use highwater_groups::queue::{Change, QueueConfig, QueueRecord, QueuesImage};
     use highwater_types::Timestamp;
     use highwater_types::batch::{BatchBuilder, Compression, HEADER_BYTES, NO_HEADERS};
 
     use super::*;
+    use crate::queues::retained::scan_holes;
+
+    fn scanned_group() -> ScannedGroup {
+        let group = GroupId::new("g").unwrap();
+        ScannedGroup { topic: "t".into(), group, ttl_ms: None, ttl_from: Offset::ZERO, reads_uncommitted: false }
+    }
+
+    #[test]
+    fn a_saved_message_in_a_hole_is_found_without_a_failover() {
+        let at = |number| Offset::new(number).unwrap();
+        let name = scanned_group();
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.append(Timestamp::from_ms(1), None, Some(b"saved"), NO_HEADERS).unwrap();
+        let record = builder.finish().unwrap();
+        let mut image = QueuesImage::default();
+        for change in [
+            Change::Configured { config: QueueConfig::default(), start: at(0) },
+            Change::Retained { offset: at(0), record: record.clone() },
+            Change::Retained { offset: at(7), record },
+        ] {
+            image.replay(&QueueRecord { group: name.group.clone(), change });
+        }
+        let copies = scan_holes(image.queue(&name.group).unwrap(), &name, OffsetRange::new(at(0), at(4)), at(0));
+        let scan = with_copies(Scan { range: OffsetRange::new(at(0), at(9)), ..Scan::default() }, copies);
+        assert_eq!(scan.messages.iter().map(|it| it.offset).collect::<Vec<_>>(), [at(0)]);
+        assert_eq!(scan.range.end, at(7), "the next saved message must not count as absent");
+    }
 
     #[test]
     fn what_cannot_be_read_is_told_with_its_reason() {
@@ -148,13 +176,7 @@ mod tests {
         let mut bytes = builder.finish().unwrap().to_vec();
         bytes[HEADER_BYTES] ^= 0xff;
         let range = OffsetRange::new(Offset::new(1).unwrap(), Offset::new(3).unwrap());
-        let name = ScannedGroup {
-            topic: "t".into(),
-            group: GroupId::new("g").unwrap(),
-            ttl_ms: None,
-            ttl_from: Offset::ZERO,
-            reads_uncommitted: false,
-        };
+        let name = scanned_group();
         let scan = taken(vec![bytes.into()], range, &name).unwrap();
         let offsets: Vec<u64> = scan.unreadable.iter().map(|unreadable| unreadable.offset.get()).collect();
         assert_eq!((scan.range, scan.messages.len(), offsets), (range, 0, vec![1, 2]));
