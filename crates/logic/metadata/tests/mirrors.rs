@@ -1,4 +1,4 @@
-//! The stages of mirrored topics, what a standby refuses, and the encodings of feature level 19.
+//! The stages of mirrored topics, what a standby refuses, and the encodings of feature levels 19 and 23.
 
 use highwater_metadata::mirror::{
     Action, CopyEnd, Mirror, MirrorCommand, MirrorConfig, Patterns, SourceLogin, SourceTopic, Stage, Steering,
@@ -120,12 +120,15 @@ fn the_setting_of_a_group_follows_each_change_at_the_source_and_a_kept_queue_is_
         cluster.run(command).unwrap();
         assert_eq!(cluster.image.group_config("mail").share_delivery_limit, expected);
     }
-    cluster.run(follow("a", TopicId::from_bytes([0xa0; 16]))).unwrap();
+    let starts = vec![Offset::new(5).unwrap()];
+    let source = SourceTopic { name: "a".parse().unwrap(), id: None, partitions: 1, settings: [].into(), starts };
+    cluster.run(of_mirror(MirrorCommand::Follow(source))).unwrap();
     let topic = cluster.image.topic(&"a".parse().unwrap()).unwrap().id;
     cluster.run(of_mirror(MirrorCommand::KeepQueue { topic, group: "mail".to_owned(), is_kept: true })).unwrap();
     let stored = MetadataImage::from_bytes(&cluster.image.to_bytes()).unwrap();
     assert_eq!(stored.mirror("old"), cluster.image.mirror("old"));
     assert_eq!(stored.mirrored_topics("old").next().unwrap().1.kept_queues, ["mail"]);
+    cluster.check_formats(stored.to_bytes(), ("level23/all", include_str!("fixtures/level23/all.hex")));
 }
 
 #[test]
