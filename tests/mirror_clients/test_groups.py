@@ -31,13 +31,13 @@ def position(mirror, group):
 
 @contextlib.contextmanager
 def working(cluster, name, count):
-    """Finish jobs in a share group, and stay its member."""
+    """Finish jobs in a share group, and stay its member. Yield their offsets and delivery counts."""
     with contextlib.closing(ShareConsumer({"bootstrap.servers": cluster.address, "group.id": name})) as worker:
         worker.subscribe([name])
-        offsets = []
-        until("the jobs", lambda: offsets.extend(it.offset() for it in worker.poll(0.2)) or len(offsets) >= count)
+        jobs = []
+        until("the jobs", lambda: jobs.extend(worker.poll(0.2)) or len(jobs) >= count)
         worker.commit_sync()
-        yield offsets
+        yield [(it.offset(), it.delivery_count()) for it in jobs]
 
 
 def test_a_reset_on_either_side_survives_a_restart(kafka, mirror, name):
@@ -69,14 +69,22 @@ def test_a_share_group_moves_with_its_waiting_jobs_and_its_settings(kafka, start
 
     until("a group that has finished all repeats nothing", lambda: '"waiting":0' in waiting())
     kafka.write(name, range(5))
-    until("the repeats are told", lambda: "up to 10 finished records" in str(mirror.status()["omissions"]))
+    mirror.reach(15)
+    began = time.monotonic()
+    for _round in range(2):
+        until("it is read", lambda at=began: (time.monotonic() - at) * 1_000 > mirror.status()["groups_age_ms"])
+        began = time.monotonic()
+    until("only the new jobs wait", lambda: '"waiting":5' in waiting())
     assert "equal positions: 1;" in mirror.run("verify")
     assert results(mirror.copy.admin.describe_configs([ConfigResource("group", name)]))[0][RESET].value == "earliest"
-    with working(mirror.copy, name, 15) as offsets:
-        assert offsets[-5:] == list(range(10, 15))
+    with working(mirror.copy, name, 5) as jobs:
+        assert jobs == [(offset, 2) for offset in range(10, 15)]
     mirror.nodes.restart()
     mirror.run("promote")
     assert '"waiting":0' in waiting()
+    mirror.copy.write(name, ["new"])
+    with working(mirror.copy, name, 1) as jobs:
+        assert jobs == [(15, 1)]
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

@@ -146,6 +146,41 @@ def test_a_repetition_still_shows_after_two_moves(start):
         assert until("the job", lambda: channel.basic_get("work")[0]).redelivered == is_repeated
 
 
+def test_a_repetition_still_shows_after_each_kind_of_redrive_and_in_another_protocol(start):
+    source, mirror = start(1), Mirror(start(1), "back")
+    for name in ("task", "command"):
+        jobs, dead = Sqs(source, name), Sqs(source, f"{name}-dead")
+        jobs.declare()
+        dead.declare()
+        jobs.queue.set_queue_attributes(Attributes={"RedrivePolicy": dead.queue.as_target(1)})
+        jobs.send("job")
+        jobs.queue.hide(jobs.queue.take(1)[0], 0)
+        until("it has died", lambda jobs=jobs, dead=dead: not jobs.take() and dead.queue.counts()[0] == 1)
+    channel = Amqp(source, "back").channel
+    channel.queue_declare("failed", durable=True)
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed"}
+    channel.queue_declare("work", durable=True, arguments=route)
+    channel.basic_publish("", "work", "job")
+    channel.tx_commit()
+    channel.basic_reject(until("the job", lambda: channel.basic_get("work")[0]).delivery_tag, requeue=False)
+    channel.tx_commit()
+    until("it has died", lambda: channel.queue_declare("failed", passive=True).method.message_count)
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    dead = Sqs(mirror.nodes, "task-dead").queue
+    dead.sqs.start_message_move_task(SourceArn=dead.arn)
+    mirror.nodes.command("dlq redrive command-sqs --yes")
+    for name in ("task", "command"):
+        [job] = Sqs(mirror.nodes, name).queue.take(1)
+        assert job["Attributes"]["ApproximateReceiveCount"] == "2"
+        assert not job.get("MessageAttributes")
+    mirror.nodes.command("dlq redrive work --yes")
+    attempts = mirror.nodes.command("queue work work --group amqp --exit-when-empty -- printenv HIGHWATER_ATTEMPT")
+    assert "2" in attempts.splitlines()
+
+
 def test_a_deleted_queue_holds_up_no_promotion(start):
     source, mirror = start(1), Mirror(start(1), "gone")
     queue = Sqs(source, "gone")

@@ -16,6 +16,7 @@ mod conditions;
 mod dead;
 mod declared;
 mod delayed;
+mod from_source;
 mod history;
 pub mod ids;
 mod inspect;
@@ -46,7 +47,7 @@ mod watch;
 mod work;
 mod worker;
 
-pub use highwater_groups::queue::{AckToken, Batching, Terms};
+pub use highwater_groups::queue::{AckToken, Batching, FROM_SOURCE, Terms};
 
 pub(crate) use self::calls::{Call, Repeats, Reply, answer_to_wire};
 pub use self::calls::{Counts, Delivery, Proto, Verdict};

@@ -57,7 +57,7 @@ pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState, TrimC
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
 pub use image::{DelayedSpan, Mark, Queue, QueuesImage};
 pub use lease_table::{LeaseTable, MessageState, Stats};
-pub use message::{Message, Scan, Unreadable};
+pub use message::{FROM_SOURCE, Message, Scan, Unreadable};
 pub use outbox::Outbox;
 pub use priorities::PriorityIndex;
 pub use ranges::RangeSet;

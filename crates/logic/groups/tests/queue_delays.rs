@@ -176,7 +176,7 @@ fn a_queue_group_that_begins_again_inherits_no_span() {
     let mut rig = Rig::with_small_window();
     rig.produce((0..5_000).map(|number| (number % 2 == 0).then_some(DAY)));
     rig.drain();
-    let _in_flight = rig.leader.decide(Command::Restart { start: Offset::ZERO });
+    let _in_flight = rig.leader.decide(Command::Restart { start: Offset::ZERO, delivered_below: None });
     assert_eq!(rig.leader.record_delays().records, []);
 }
 

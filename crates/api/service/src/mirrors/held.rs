@@ -9,7 +9,7 @@ use highwater_groups::consumer::{CommittedOffset, GroupId};
 use highwater_metadata::QueueRetention;
 use highwater_metadata::mirror::MirrorCommand;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, FeatureLevel, TopicId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, OffsetRange, TopicId, TopicName};
 
 use super::{Position, SourceGroup};
 use crate::share::offsets::unless_missing;
@@ -37,6 +37,16 @@ impl Position {
         let end = ends.get(&self.key()).copied()??;
         // The offset that a source reports for a share group can lie before the records that were finished last.
         Some(if self.unfinished == Some(0) { end } else { end.min(self.offset.get()) })
+    }
+
+    /// Moves the offset past the finished records that follow it without a break.
+    pub(super) fn pass(&mut self, mut finished: Vec<OffsetRange>) {
+        finished.sort_by_key(|range| range.start);
+        for range in finished {
+            if range.contains(self.offset) {
+                self.offset = range.end;
+            }
+        }
     }
 
     /// Returns at most how many records a share group gets here although it has finished them at the source.
@@ -131,13 +141,20 @@ impl Service {
         refused.into_iter().find_map(|it| it.error).map_or(Ok(true), |error| Err(ApiError::invalid(error.message)))
     }
 
+    /// Returns whether a mirror, and no operator, decides where the queue of a share group starts.
+    pub(crate) fn follows_source(&self, topic: TopicId, group: &str) -> bool {
+        let image = self.router.image();
+        let Some(copy) = image.topic_by_id(topic).and_then(|topic| topic.as_copy()) else { return false };
+        image.mirror(&copy.mirror).is_some_and(|mirror| mirror.groups.contains_key(group))
+            && !copy.kept_queues.iter().any(|name| name == group)
+    }
+
     /// Notes whether the queue of a mirrored share group stays as an operator sets it. Does nothing for other queues.
     pub(crate) async fn keep_from_mirror(&self, topic: TopicId, group: &str, is_kept: bool) -> Result<()> {
         let image = self.router.image();
         let Some(copy) = image.topic_by_id(topic).and_then(|topic| topic.as_copy()) else { return Ok(()) };
-        let is_mirrored = image.mirror(&copy.mirror).is_some_and(|mirror| mirror.groups.contains_key(group));
         let was_kept = copy.kept_queues.iter().any(|name| name == group);
-        if was_kept == is_kept || (is_kept && !is_mirrored) {
+        if was_kept == is_kept || (is_kept && !self.follows_source(topic, group)) {
             return Ok(());
         }
         let command = MirrorCommand::KeepQueue { topic, group: group.to_owned(), is_kept };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_types::{AccessRule, Offset, ProducerId, Timestamp, TopicId};
+use highwater_types::{AccessRule, Offset, OffsetRange, ProducerId, Timestamp, TopicId};
 
 use super::{SourceLogin, SourceSetting};
 
@@ -59,6 +59,9 @@ pub trait Broker: Debug + Send {
         group: &'a SourceGroup,
         needs_stable: bool,
     ) -> SourceCall<'a, SourceResult<Vec<Position>>>;
+
+    /// Returns the offsets that a share group has finished in the place of [`Position::state`], if this broker stores them.
+    fn finished<'a>(&'a mut self, group: &'a str, place: &'a Place) -> SourceCall<'a, SourceResult<Vec<OffsetRange>>>;
 
     /// Lists the rules about permissions, and describes those that no rule here can express.
     fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>>;
@@ -196,8 +199,10 @@ pub struct Position {
     pub offset: Offset,
     /// The text that the reader has attached.
     pub metadata: String,
-    /// How many later records a share group has not finished. A source does not tell which.
+    /// How many later records a share group has not finished.
     pub unfinished: Option<u64>,
+    /// For a share group: the partition, with the epoch under which its state is stored.
+    pub state: Option<Place>,
 }
 
 fn moved(what: &str) -> SourceError {

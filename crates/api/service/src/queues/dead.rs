@@ -13,10 +13,10 @@ use highwater_types::{ErrorCode, FeatureLevel, Offset, Operation, TopicName};
 
 pub(super) use self::filter::Wanted;
 pub(super) use self::search::waits;
-use super::Declared;
 use super::limits::{ANSWER_BYTES, Part, messages_max};
 use super::partitions::{CALLS_MAX, LedPartition};
 use super::records::read_by_offset;
+use super::{Declared, LocalQueue};
 use crate::management::printable;
 use crate::{ApiError, Result, Service};
 
@@ -254,9 +254,11 @@ impl LedPartition {
             false => (BTreeMap::new(), offsets.len()),
         };
         let partition = self.number.get();
+        // The node that redrives these records may have no replica of their queue.
+        let queue = LocalQueue::of_node(self.handle.clone(), &request.group)?;
         let messages = found.messages.into_iter().take(searched).map(|(offset, status)| {
-            let (record, status) = (records.remove(&offset), Some(status));
-            v1::DeadMessage { partition, offset: offset.to_wire(), status, record, topic: String::new() }
+            let record = records.remove(&offset).map(|record| queue.for_move(record));
+            v1::DeadMessage { partition, offset: offset.to_wire(), status: Some(status), record, topic: String::new() }
         });
         let messages = Part::of(messages.collect(), max, false).messages;
         let next = offsets.get(messages.len()).copied().or(found.next);

@@ -187,7 +187,6 @@ impl Mover {
                 Letter {
                     source,
                     attempts: 0,
-                    is_from_failover: false,
                     reason: DeathReason::MaxLength,
                     stamp,
                     delay: Delay::default(),
@@ -311,7 +310,6 @@ impl Mover {
             source: Source::Stored(offset),
             reason,
             attempts,
-            is_from_failover: self.queue.is_from_failover(offset),
             stamp,
             delay: Delay::default(),
             copy: Arc::default(),

@@ -51,16 +51,18 @@ impl Service {
                 format!("the offset in partition {number} of '{topic}' must be between 0 and {end}, not {start}");
             return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
         };
+        let topic = self.router.topic(&TopicName::new(topic)?)?;
+        // A source does not store which records its workers have, so it may have delivered any that are here.
+        let delivered_below = self.follows_source(topic.id, group.as_str()).then_some(marks.committed);
         if queues.config(group).is_none() {
-            let (topic, settings) =
-                (self.router.topic(&TopicName::new(topic)?)?, self.router.image().group_config(group.as_str()));
+            let settings = self.router.image().group_config(group.as_str());
             // The first partition may be on a third node.
             let config = first_config(&self.clone().into_entry_node(), &topic, group, &settings).await?;
-            if queues.create_at(group, config, start).await? {
+            if queues.create_at(group, config, start).await? && delivered_below.is_none() {
                 return Ok(());
             }
         }
-        match queues.ask(group, Command::Restart { start: start.max(marks.log_start) }).await? {
+        match queues.ask(group, Command::Restart { start: start.max(marks.log_start), delivered_below }).await? {
             Answer::Done => Ok(()),
             other => Err(mismatched(&other)),
         }

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_metadata::{Command, MoveProgress, MoveStatus, MoveTask, SqsCommand, SqsQueue};
+use highwater_metadata::{Command, MoveProgress, MoveStatus, MoveTask, SQS_GROUP, SqsCommand, SqsQueue};
 use highwater_types::protocol_headers::SQS_SOURCE;
 use highwater_types::{ErrorCode, TopicId};
 use tokio::time::{sleep, sleep_until};
 
 use super::changes::edited;
 use super::{partition_of, record};
-use crate::queues::{Batching, Delivery, Terms};
+use crate::queues::{Batching, Delivery, LocalQueue, Terms};
 use crate::{ApiError, Result, Service};
 
 /// The pause between two searches for tasks, and after a step that could move nothing.
@@ -109,6 +109,7 @@ impl Service {
     /// Returns the number of moved messages. Each leaves its queue only after its copy is committed.
     async fn move_some(&self, source: &SqsQueue, task: &MoveTask, max: usize) -> Result<usize> {
         let terms = Terms { lease_ms: Some(LEASE_MS), batching: Batching::WithFollowers, ..Terms::default() };
+        let queue = LocalQueue::of_node(self.partition(source.name.as_str(), 0)?, SQS_GROUP)?;
         // The next leader continues the task, and would end it without the messages that this one has leased.
         let worker = self.sqs_worker(source)?.beside_leader("move-task", terms)?;
         let (taken, mut moved) = (worker.gather(max, Duration::ZERO).await?, 0);
@@ -124,7 +125,7 @@ impl Service {
                 self.store_copies(
                     source,
                     &target,
-                    run.iter().map(|it| record::redriven(it.record.0.clone())).collect(),
+                    run.iter().map(|it| record::redriven(queue.for_move(it.record.0.clone()))).collect(),
                 )
                 .await?;
                 worker.remove(0, run.iter().map(|it| it.token).collect()).await

@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use highwater_groups::queue::GroupId;
 use highwater_proto::v1;
 use highwater_types::Offset;
 use tokio::time::sleep;
 
-use self::source::{ADDRESSES, GROUP, Moment, Source, TOPIC};
+use self::source::{ADDRESSES, GROUP, Moment, SHARE_GROUP, Source, TOPIC};
 use crate::host::{Entrance, Host};
 use crate::power_loss::produce;
 use crate::transactions::STUCK_MS;
@@ -43,6 +44,8 @@ pub fn promoted<const IS_STANDBY: bool>(world: &mut World) {
     if IS_STANDBY {
         let finished = run.source.state().logs.each_ref().map(|log| log.jobs.finished.len());
         run.compare_jobs(finished);
+    } else {
+        run.compare_share_group();
     }
     run.compare_positions(ends);
 }
@@ -170,6 +173,27 @@ impl<'a> Run<'a> {
             self.world
                 .history
                 .object("promotion_loses_nothing", format!("it ends at {ends:?}, the group at {positions:?}"));
+        }
+    }
+
+    /// Checks that each replica has exactly the unfinished jobs of the share group, and shows them as repetitions.
+    fn compare_share_group(&mut self) {
+        let group = GroupId::new(SHARE_GROUP).unwrap();
+        for node in self.world.hosts.iter().filter_map(Host::entrance).collect::<Vec<_>>() {
+            for (partition, log) in (0..).zip(&self.source.state().logs) {
+                let id = located(&node, (TOPIC, partition)).unwrap();
+                let image = node.router.open_partition(id).unwrap().queues().image();
+                let is_right = |offset| {
+                    image.queue(&group).is_some_and(|queue| match queue.is_done(offset) {
+                        true => offset < log.position,
+                        false => (log.position..queue.delivered_below()).contains(&offset),
+                    })
+                };
+                if let Some((offset, _)) = log.committed.iter().find(|(offset, _)| !is_right(*offset)) {
+                    let text = format!("the share group differs at {offset} of partition {partition}");
+                    self.world.history.object("promotion_loses_nothing", text);
+                }
+            }
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
+use highwater_groups::queue::{FROM_SOURCE, GroupId, KeyHash, Message, Priority, Tenant};
 use highwater_notation::text::{ms, parse_duration, parse_time};
 use highwater_types::batch::Record;
 use highwater_types::queue::headers::{
@@ -27,6 +27,7 @@ pub fn message_of(record: &Record) -> Message {
             DELAY => message.deliver_at = span_ms(text).map(later).or(message.deliver_at),
             TTL => message.expires_at = span_ms(text).map(later).or(message.expires_at),
             TENANT => message.tenant = Tenant::new(hash(value)),
+            FROM_SOURCE => message.is_from_source = true,
             _ => {}
         }
     }

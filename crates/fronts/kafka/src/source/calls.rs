@@ -7,7 +7,7 @@ use highwater_service::mirrors::{
     Bound, Broker, FetchLimits, Fetched, Layout, Place, Position, SourceCall, SourceError, SourceGroup, SourceMember,
     SourceResult, SourceSetting, TopicLayout, Trouble,
 };
-use highwater_types::{AccessRule, Offset, Operation, TopicId};
+use highwater_types::{AccessRule, Offset, OffsetRange, Operation, TopicId};
 
 use super::checked;
 use super::connection::Connection;
@@ -82,6 +82,10 @@ impl Broker for Connection {
             true => Box::pin(self.share_offsets(&group.name)),
             false => Box::pin(self.committed_offsets(&group.name, needs_stable)),
         }
+    }
+
+    fn finished<'a>(&'a mut self, group: &'a str, place: &'a Place) -> SourceCall<'a, SourceResult<Vec<OffsetRange>>> {
+        Box::pin(self.share_state(group, place))
     }
 
     fn rules(&mut self) -> SourceCall<'_, SourceResult<Vec<Result<AccessRule, String>>>> {

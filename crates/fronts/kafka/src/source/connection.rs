@@ -25,6 +25,15 @@ const TLS_ALERT: usize = 0x1503;
 /// The most elements in all arrays of an answer.
 const ELEMENTS_MAX: usize = 1 << 20;
 
+/// One version of a request, which this cluster need not serve itself.
+#[derive(Clone, Copy)]
+pub(super) struct Form {
+    pub(super) key: i16,
+    pub(super) name: &'static str,
+    pub(super) version: i16,
+    pub(super) is_flexible: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: Stream,
@@ -72,9 +81,24 @@ impl Connection {
         write: impl FnOnce(&mut Writer),
         read: impl FnOnce(&mut Reader) -> Result<T, Malformed>,
     ) -> SourceResult<T> {
+        let form = Form { key: api.key(), name: api.name(), version, is_flexible: api.is_flexible(version) };
+        self.call_in(form, write, read).await
+    }
+
+    pub(super) fn serves(&self, form: Form) -> bool {
+        self.versions.get(&form.key).is_some_and(|(first, last)| (*first..=*last).contains(&form.version))
+    }
+
+    pub(super) async fn call_in<T>(
+        &mut self,
+        Form { key, name, version, is_flexible }: Form,
+        write: impl FnOnce(&mut Writer),
+        read: impl FnOnce(&mut Reader) -> Result<T, Malformed>,
+    ) -> SourceResult<T> {
         self.correlation = self.correlation.wrapping_add(1);
-        let (mut head, mut body) = (Writer::new(false), Writer::new(api.is_flexible(version)));
-        head.i16(api.key());
+        let mut head = Writer::new(false);
+        let mut body = Writer::new(is_flexible);
+        head.i16(key);
         head.i16(version);
         head.i32(self.correlation);
         head.text(CLIENT_ID);
@@ -83,11 +107,10 @@ impl Connection {
         body.tags();
         let answer =
             self.exchange(&[head.into_pieces(), body.into_pieces()].concat().concat()).await.map_err(broken)?;
-        let mut answer = Reader::new(answer, api.is_flexible(version)).with_elements_max(ELEMENTS_MAX);
-        let is_ours =
-            answer.i32() == Ok(self.correlation) && (!api.has_flexible_answer_head(version) || answer.tags().is_ok());
+        let mut answer = Reader::new(answer, is_flexible).with_elements_max(ELEMENTS_MAX);
+        let is_ours = answer.i32() == Ok(self.correlation) && (!is_flexible || answer.tags().is_ok());
         let decoded = is_ours.then(|| read(&mut answer).ok()).flatten();
-        decoded.ok_or_else(|| Trouble::Invalid.with(format!("the answer to {} cannot be decoded", api.name())))
+        decoded.ok_or_else(|| Trouble::Invalid.with(format!("the answer to {name} cannot be decoded")))
     }
 
     async fn exchange(&mut self, request: &[u8]) -> io::Result<Bytes> {

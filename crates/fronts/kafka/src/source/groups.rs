@@ -1,16 +1,19 @@
 //! The calls to the coordinators of a source: its groups, their members and their positions.
 
-use highwater_service::mirrors::{Position, SourceError, SourceGroup, SourceMember, SourceResult};
-use highwater_types::Offset;
+use highwater_service::mirrors::{Place, Position, SourceError, SourceGroup, SourceMember, SourceResult, Trouble};
+use highwater_types::{Offset, OffsetRange};
 
 use super::checked;
-use super::connection::Connection;
+use super::connection::{Connection, Form};
 use crate::api::Api;
 use crate::error::KafkaCode;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// No topic has a longer name, and each position gets a copy of it.
 const NAME_BYTES_MAX: usize = 249;
+const READ_SHARE_STATE: Form = Form { key: 84, name: "ReadShareGroupState", version: 0, is_flexible: true };
+/// The states of records that are never delivered again: acknowledged and archived.
+const FINISHED: [i8; 2] = [2, 4];
 
 /// The members of a group; `None` if it is not of the kind that the call describes.
 type Members = SourceResult<Option<Vec<SourceMember>>>;
@@ -93,6 +96,47 @@ impl Connection {
         };
         self.call(Api::DescribeShareGroupOffsets, version, write, |body| read_share_offsets(body, version)).await
     }
+
+    /// The epoch must be the stored one. The broker would store a higher one, and then refuse the partition's leader.
+    pub(super) async fn share_state(
+        &mut self,
+        group: &str,
+        place: &Place,
+    ) -> SourceResult<SourceResult<Vec<OffsetRange>>> {
+        if !self.serves(READ_SHARE_STATE) {
+            return Ok(Err(Trouble::Invalid.with("the broker does not tell the state of share groups")));
+        }
+        let Some(id) = place.id else { return Ok(Err(SourceError::lacking())) };
+        let write = |body: &mut Writer| {
+            body.text(group);
+            body.structs([id], |body, id| {
+                body.topic_id(id);
+                body.structs([place], |body, place| {
+                    body.i32(place.partition.cast_signed());
+                    body.i32(place.epoch);
+                });
+            });
+        };
+        let read = |body: &mut Reader| body.structs(|body| body.topic_id().and_then(|_id| body.structs(read_finished)));
+        let topics = self.call_in(READ_SHARE_STATE, write, read).await?;
+        Ok(topics.into_iter().flatten().next().unwrap_or_else(|| Err(SourceError::lacking())))
+    }
+}
+
+fn read_finished(body: &mut Reader) -> Result<SourceResult<Vec<OffsetRange>>, Malformed> {
+    let _partition = body.i32()?;
+    let code = read_code(body)?;
+    let _state_epoch = body.i32()?;
+    let passed = Offset::from_wire(body.i64()?).map(|start| OffsetRange::new(Offset::ZERO, start));
+    let batches = body.structs(|body| {
+        let first = Offset::from_wire(body.i64()?);
+        let last = Offset::from_wire(body.i64()?);
+        let is_finished = FINISHED.contains(&body.i8()?);
+        let _deliveries = body.i16()?;
+        let bounds = first.zip(last).filter(|(first, last)| is_finished && first <= last);
+        Ok(bounds.map(|(first, last)| OffsetRange::new(first, last.saturating_add(1))))
+    })?;
+    Ok(checked(code).map(|()| batches.into_iter().flatten().chain(passed).collect()))
 }
 
 /// Reads an answer about one group.
@@ -175,10 +219,10 @@ fn read_assigned(body: &mut Reader) -> Result<Vec<String>, Malformed> {
 }
 
 fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Vec<Position>>, Malformed> {
-    let position = |body: &mut Reader, topic: &str| {
+    let position = |body: &mut Reader, topic: &str, id| {
         let partition = u32::try_from(body.i32()?).ok();
         let offset = Offset::from_wire(body.i64()?);
-        let _epoch = body.i32()?;
+        let epoch = body.i32()?;
         let unfinished = if version >= 1 { u64::try_from(body.i64()?).ok() } else { None };
         let result = checked(read_code(body)?);
         if topic.len() > NAME_BYTES_MAX {
@@ -190,6 +234,7 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
             offset,
             metadata: String::new(),
             unfinished,
+            state: (epoch >= 0).then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
         };
         Ok(result.map(|()| partition.zip(offset).map(position)))
     };
@@ -197,8 +242,8 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
         let _name = body.text()?;
         let topics = body.structs(|body| {
             let topic = body.text()?;
-            let _id = body.topic_id()?;
-            body.structs(|body| position(body, &topic))
+            let id = body.topic_id()?;
+            body.structs(|body| position(body, &topic, id))
         })?;
         let code = read_code(body)?;
         if code == KafkaCode::GROUP_ID_NOT_FOUND.number() {
@@ -223,6 +268,7 @@ fn read_positions(body: &mut Reader) -> Result<SourceResult<Vec<Position>>, Malf
                     offset,
                     metadata: metadata.unwrap_or_default(),
                     unfinished: None,
+                    state: None,
                 });
             }
         }

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_service::queues::Delivery;
+use highwater_service::queues::{Delivery, FROM_SOURCE};
 use highwater_service::sqs::NewRecord;
 use highwater_service::sqs::SqsQueue;
 use highwater_service::sqs::record::{as_text, earlier_receives, header, id_of, text_of};
@@ -31,7 +31,7 @@ const ENCODING: &str = "highwater-encoding";
 
 fn is_reserved(name: &str) -> bool {
     name.starts_with(OWN)
-        || [DELAY, DELIVER_AT, TTL, GROUP_TTL, PRIORITY, PRIORITY_LEVEL, TENANT, QUEUE].contains(&name)
+        || [DELAY, DELIVER_AT, TTL, GROUP_TTL, PRIORITY, PRIORITY_LEVEL, TENANT, QUEUE, FROM_SOURCE].contains(&name)
 }
 
 /// Returns what is stored for a checked message. With a scope, any queue deduplicates it, and does so within that scope.

@@ -164,6 +164,8 @@ pub enum Command {
     Restart {
         /// The first message.
         start: Offset,
+        /// The end of the messages that the source of a mirror may have delivered. Needs feature level 23.
+        delivered_below: Option<Offset>,
     },
     /// Deletes the queue group.
     Delete,

@@ -201,7 +201,7 @@ impl LeaseTable {
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
             Command::Trim { start, cause } => operate::trim(&mut step, ticket, start, cause),
-            Command::Restart { start } => operate::restart(&mut step, ticket, start),
+            Command::Restart { start, delivered_below } => operate::restart(&mut step, ticket, start, delivered_below),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),
         }
         step.finish()

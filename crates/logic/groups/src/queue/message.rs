@@ -9,6 +9,9 @@ use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::ids::{KeyHash, Priority, Reason, Tenant};
 
+/// The header of a record that is the copy of a message which the source of a mirror may have delivered.
+pub const FROM_SOURCE: &str = "highwater-redelivered";
+
 /// The properties of a message that a queue uses. Times are absolute: the caller adds a delay to the timestamp of the
 /// record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +27,8 @@ pub struct Message {
     pub deliver_at: Option<Timestamp>,
     /// The end of its time to live.
     pub expires_at: Option<Timestamp>,
+    /// Whether it has the header [`FROM_SOURCE`].
+    pub is_from_source: bool,
 }
 
 impl Message {
@@ -37,6 +42,7 @@ impl Message {
             timestamp: Timestamp::default(),
             deliver_at: None,
             expires_at: None,
+            is_from_source: false,
         }
     }
 }

@@ -27,6 +27,7 @@ use crate::append::{AppendOptions, PendingAppend, Room};
 use crate::forward::is_elsewhere;
 use crate::local_replica::LocalReplica;
 use crate::messaging::protocol::{LinkId, Publication, Stored, WhenFull};
+use crate::queues::FROM_SOURCE;
 use crate::service::Service;
 use crate::{ApiError, Result};
 
@@ -106,6 +107,7 @@ impl Incoming {
             (headers::TTL, for_all_ms.map(|ms| ms.to_string())),
             (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{topic}/{QUEUE_GROUP}/{ms}"))),
             (headers::PRIORITY_LEVEL, self.priority.map(|level| level.to_string())),
+            (FROM_SOURCE, message.properties.is_from_failover.then(|| "true".to_owned())),
         ];
         out.extend(own.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))));
         out.push((PUBLICATION.into(), id_of(&self.publication.stamp)));

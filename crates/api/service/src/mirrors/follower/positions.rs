@@ -53,6 +53,8 @@ struct Seen {
     source: u64,
     /// The offset that the mirror has committed, while nobody else has changed it.
     written: Option<u64>,
+    /// For a share group: the end of the copy, up to which its queue shows deliveries as repetitions.
+    end: Option<u64>,
 }
 
 /// Returns whether an offset that lacks the mirror's mark follows the source nevertheless. `target` is the position at the
@@ -134,8 +136,8 @@ impl Positions {
         let lacking = self.0.iter().filter(|(_, group)| group.lacks_positions && !group.has_moved);
         let repeating = self.0.iter().filter(|(_, group)| group.repeats > 0 && !group.has_moved).map(|(name, group)| {
             let reason = format!(
-                "it gets up to {} again, because the source does not tell which are finished; to avoid that, let it \
-                 finish all records there",
+                "it gets up to {} again, because they lie behind an unfinished one, or the login lacks ClusterAction; to \
+                 avoid that, let it finish all records at the source",
                 count(group.repeats, "finished record")
             );
             omission("group", name, reason)
@@ -205,9 +207,11 @@ impl Group {
         let Found { group, positions, .. } = found;
         let now = Uptime::now(&service.clock);
         self.repeats = positions.iter().filter_map(|it| it.repeats(ends)).fold(0, u64::saturating_add);
+        let end_of = |it: &Position| if group.is_share { ends.get(&it.key()).copied().flatten() } else { None };
         let is_settled = |it: &Position| {
             self.seen.get(&it.key()).is_some_and(|seen| {
-                seen.source == it.offset.get() && seen.written.is_none_or(|written| Some(written) == it.target(ends))
+                seen.source == it.offset.get()
+                    && seen.written.is_none_or(|written| Some(written) == it.target(ends) && seen.end == end_of(it))
             })
         };
         let is_checked = self.checked_at.is_some_and(|at| now.ms_since(at) < RECHECK_MS) && !is_final;
@@ -234,8 +238,10 @@ impl Group {
                     self.split_at = Some(now);
                 }
             }
-            seen.insert(position.key(), Seen { source, written: follows.then_some(target) });
-            if follows && ours != Some(Held { offset: target, is_copied: true }) {
+            let end = end_of(position);
+            let lacks_marks = end > Some(target) && (is_final || last.is_none_or(|last| last.end != end));
+            seen.insert(position.key(), Seen { source, written: follows.then_some(target), end });
+            if follows && (lacks_marks || ours != Some(Held { offset: target, is_copied: true })) {
                 offsets.push(position.commit(target));
             }
         }
@@ -272,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_position_follows_the_source_until_the_group_has_read_here() {
-        let seen = |source, written| Some(Seen { source, written });
+        let seen = |source, written| Some(Seen { source, written, end: None });
         assert!(follows_again(seen(9, Some(9)), 2, 2, 9), "an older coordinator has dropped the mark");
         assert!(follows_again(None, 9, 9, 9), "an older mirror has committed it");
         assert!(!follows_again(seen(9, Some(9)), 9, 9, 12), "the group has gone on here");

@@ -79,9 +79,9 @@ impl LocalQueue {
         self.inspect(move |leases, _, _| leases.has_delayed_before(end)).await
     }
 
-    /// Returns whether a failover has taken a message over from another cluster.
-    pub(in crate::queues) fn is_from_failover(&self, offset: Offset) -> bool {
-        self.committed(Queue::delivered_below).is_some_and(|end| offset < end)
+    /// Returns the end of the messages that the source of a mirror may have delivered.
+    pub(in crate::queues) fn delivered_below(&self) -> Offset {
+        self.committed(Queue::delivered_below).unwrap_or_default()
     }
 
     pub(in crate::queues) fn has_copy(&self, target: u64, offset: Offset) -> bool {

@@ -87,7 +87,8 @@ impl Memory {
     /// Adds a message, which is deliverable after the next [`Memory::scan`].
     pub(crate) fn push(&mut self, head: engine::Message, message: Arc<Message>, permit: BytePermit) {
         self.bytes += permit.bytes();
-        self.messages.insert(self.end, Kept { head: engine::Message { offset: self.end, ..head }, message, permit });
+        let head = engine::Message { offset: self.end, is_from_source: message.properties.is_from_failover, ..head };
+        self.messages.insert(self.end, Kept { head, message, permit });
         self.end = self.end.saturating_add(1);
     }
 

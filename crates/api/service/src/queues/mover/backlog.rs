@@ -29,7 +29,6 @@ pub(super) struct Letter {
     pub(super) source: Source,
     pub(super) reason: DeathReason,
     pub(super) attempts: u32,
-    pub(super) is_from_failover: bool,
     pub(super) stamp: Stamp,
     pub(super) delay: Delay,
     /// The message that is on its way to some target, and that the others share.
@@ -247,6 +246,7 @@ impl Backlog {
                     self.pause = Some(queue.download(*offset).map(drop).boxed());
                     Ok(Poll::Pending)
                 }
+                Ok(Some(Body::Record(record))) => Ok(Poll::Ready(Some(Body::Record(queue.stored_for_move(record))))),
                 read => read.map(Poll::Ready),
             },
         }

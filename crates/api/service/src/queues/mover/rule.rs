@@ -14,6 +14,7 @@ use crate::matching::Matching;
 use crate::messaging::folded;
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
+use crate::queues::from_source::moved_message;
 use crate::queues::{Body, Pending, route_message};
 use crate::sqs::{partition_of, record};
 use crate::{Result, Service, locked};
@@ -127,9 +128,11 @@ impl Rule {
 fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
     let exchange = queue.options.dead_letter_exchange.as_deref().unwrap_or_default();
     let key = queue.options.dead_letter_routing_key.as_deref();
-    let mut copy =
-        body.into_message(&queue.name).dead_lettered(&queue.name, letter.reason, exchange, key, letter.stamp.since);
-    copy.properties.is_from_failover |= letter.is_from_failover;
+    let message = match body {
+        Body::Record(record) => Arc::new(moved_message(&record, &queue.name)),
+        Body::Memory(message) => message,
+    };
+    let mut copy = message.dead_lettered(&queue.name, letter.reason, exchange, key, letter.stamp.since);
     // An adopted topic may have records that were never checked, and the next queue would vouch for them.
     copy.properties.user_id.take_if(|_| queue.is_adopted());
     copy

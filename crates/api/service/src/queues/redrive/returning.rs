@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
-use highwater_routing::message::Message;
 use highwater_routing::topology::{QUEUE_GROUP, Queue};
 use highwater_types::{Operation, Timestamp};
 
@@ -20,10 +19,11 @@ use crate::management::printable;
 use crate::messaging::folded;
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stamp, Stored, WhenFull};
+use crate::queues::Declared;
+use crate::queues::from_source::moved_message;
 use crate::queues::partitions::LedPartition;
 use crate::queues::records::stored_form;
 use crate::queues::room::Room;
-use crate::queues::{Declared, LocalQueue};
 use crate::sqs::record::redriven;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
@@ -124,9 +124,8 @@ impl Service {
         let count = dead.len();
         let records: Vec<v1::Record> = dead.into_iter().filter_map(|dead| dead.record).collect();
         let offsets: Vec<i64> = records.iter().map(|record| record.offset).collect();
-        let replica = self.replica_of_declared(from);
         let outcomes = match (from, to) {
-            (Declared::Amqp(from), Declared::Amqp(to)) => self.publish_revived(from, to, records, replica).await,
+            (Declared::Amqp(from), Declared::Amqp(to)) => self.publish_revived(from, to, records).await,
             (Declared::Sqs(from), Declared::Sqs(to)) => {
                 self.as_node().store_each(from, to, records.into_iter().map(redriven).collect()).await
             }
@@ -152,28 +151,13 @@ impl Service {
         Ok(Room::of(Some(queue), described.partitions.iter().map(|it| it.waiting + it.leased).sum()))
     }
 
-    /// Returns the state of an AMQP queue, if this node has a replica of it.
-    fn replica_of_declared(&self, queue: &Declared) -> Option<LocalQueue> {
-        let image = self.router.image();
-        let partition = self.partition(queue.topic(&image)?.as_str(), 0).ok()?;
-        LocalQueue::of_node(partition, QUEUE_GROUP).ok()
-    }
-
-    async fn publish_revived(
-        &self,
-        from: &Queue,
-        to: &Queue,
-        records: Vec<v1::Record>,
-        replica: Option<LocalQueue>,
-    ) -> Vec<Stored> {
+    async fn publish_revived(&self, from: &Queue, to: &Queue, records: Vec<v1::Record>) -> Vec<Stored> {
         let (mut links, count) = (Links::new(self.as_node(), String::new()), records.len());
         let since = Timestamp::from_ms(self.clock.now().as_ms().saturating_sub(REPEAT_MS));
         for (sequence, record) in (0..).zip(records) {
             let record = stored_form(record);
-            let mut message = Message::from_record(&record, &from.name).revived();
+            let mut message = moved_message(&record, &from.name).revived();
             message.properties.user_id.take_if(|_| from.is_adopted());
-            message.properties.is_from_failover |=
-                replica.as_ref().is_some_and(|it| it.is_from_failover(record.offset));
             let stamp = Stamp { id: (!folded(from.id.to_bytes()), record.offset.get()), since, is_repeated: true };
             let (message, when_full) = (Arc::new(message), WhenFull::Refuse);
             // As a dead letter, it is not dead-lettered again by a queue that is full.

@@ -13,13 +13,17 @@ use highwater_tests::Dice;
 use highwater_types::batch::{
     BatchBuilder, BatchHeader, Compression, Marker, NO_HEADERS, ProducerStamp, ValidBatch, stamp,
 };
-use highwater_types::{AccessRule, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
+use highwater_types::{
+    AccessRule, LeaderEpoch, Offset, OffsetRange, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId,
+};
 
 use super::jobs::{Jobs, outcome};
 use crate::host::START_MS;
 
 pub const TOPIC: &str = "orders";
 pub const GROUP: &str = "billing";
+/// It has finished the records before the position of [`GROUP`], but reports the offset 0.
+pub const SHARE_GROUP: &str = "mailers";
 pub const ADDRESSES: [&str; 2] = ["kafka-0:9092", "kafka-1:9092"];
 const PRODUCER: ProducerId = ProducerId::new(0);
 
@@ -282,8 +286,12 @@ impl Broker for Connection {
     }
 
     fn groups(&mut self) -> SourceCall<'_, Vec<SourceGroup>> {
-        let group = SourceGroup { name: GROUP.to_owned(), is_share: false, has_members: None };
-        self.answer(|state| Vec::from_iter(self.coordinates(state).then_some(group)))
+        let groups = [GROUP, SHARE_GROUP].map(|name| SourceGroup {
+            name: name.to_owned(),
+            is_share: name == SHARE_GROUP,
+            has_members: None,
+        });
+        self.answer(|state| if self.coordinates(state) { groups.to_vec() } else { Vec::new() })
     }
 
     fn members<'a>(&'a mut self, _: &'a SourceGroup) -> SourceCall<'a, SourceResult<Vec<SourceMember>>> {
@@ -294,17 +302,25 @@ impl Broker for Connection {
         self.settings(groups)
     }
 
-    fn positions<'a>(&'a mut self, _: &'a SourceGroup, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
+    fn positions<'a>(&'a mut self, group: &'a SourceGroup, _: bool) -> SourceCall<'a, SourceResult<Vec<Position>>> {
         let position = |(partition, log): (u32, &Log)| Position {
             topic: TOPIC.to_owned(),
             partition,
-            offset: log.position,
+            offset: if group.is_share { Offset::ZERO } else { log.position },
             metadata: String::new(),
             unfinished: None,
+            state: group.is_share.then(|| Place { topic: TOPIC.to_owned(), id: None, partition, epoch: 0 }),
         };
         self.answer(|state| match self.coordinates(state) {
             true => Ok((0..).zip(&state.logs).map(position).collect()),
             false => Err(Trouble::Moved.with("the broker does not coordinate the group")),
+        })
+    }
+
+    fn finished<'a>(&'a mut self, _: &'a str, place: &'a Place) -> SourceCall<'a, SourceResult<Vec<OffsetRange>>> {
+        self.answer(|state| match place.partition as usize == self.1 {
+            true => Ok(vec![OffsetRange::new(Offset::ZERO, state.logs[self.1].position)]),
+            false => Err(Trouble::Moved.with("the broker does not store that state")),
         })
     }
 

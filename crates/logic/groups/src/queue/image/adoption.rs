@@ -56,9 +56,9 @@ impl QueuesImage {
 
     /// Returns the records which note that the source may have delivered the messages before an offset.
     pub fn note_deliveries(&self, delivered_below: Offset) -> Vec<QueueRecord> {
-        let record = |(group, queue): (&GroupId, &Queue)| {
-            let outline = Box::new(Queue { delivered_below, ..queue.outline() });
-            QueueRecord { group: group.clone(), change: Change::Adopted { outline } }
+        let record = |(group, queue): (&GroupId, &Queue)| QueueRecord {
+            group: group.clone(),
+            change: queue.note_deliveries(delivered_below),
         };
         self.queues().map(record).collect()
     }
@@ -79,15 +79,19 @@ impl QueuesImage {
 }
 
 impl Queue {
-    /// Returns the end of the messages that a failover has taken over from another cluster.
+    /// Returns the end of the messages that the source of a mirror may have delivered.
     pub const fn delivered_below(&self) -> Offset {
         self.delivered_below
     }
 
+    pub(in crate::queue) fn note_deliveries(&self, delivered_below: Offset) -> Change {
+        Change::Adopted { outline: Box::new(Self { delivered_below, ..self.outline() }) }
+    }
+
     /// Returns the number that the first delivery of a message shows. A delivery that the source may have made is shown to
     /// the worker, but uses up no attempt.
-    pub(in crate::queue) fn first_delivery(&self, offset: Offset) -> u32 {
-        if offset < self.delivered_below { 2 } else { 1 }
+    pub(in crate::queue) fn first_delivery(&self, offset: Offset, is_from_source: bool) -> u32 {
+        if is_from_source || offset < self.delivered_below { 2 } else { 1 }
     }
 
     /// Returns the queue without the parts that can be large, and without leases.
@@ -190,7 +194,7 @@ mod tests {
         let restarted = QueuesImage::from_bytes(&standby.to_bytes()).unwrap();
         let queue = restarted.queue(&group).unwrap();
         assert!(queue.retained(saved).is_some() && !queue.is_done(acked));
-        assert_eq!([saved, end].map(|offset| queue.first_delivery(offset)), [2, 1]);
+        assert_eq!([saved, end].map(|offset| queue.first_delivery(offset, false)), [2, 1]);
     }
 
     proptest! {

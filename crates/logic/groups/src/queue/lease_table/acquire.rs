@@ -178,6 +178,7 @@ impl LeaseTable {
             self.handed.nonces.remove(&offset);
             let slot = self.slots.get(offset);
             let releases = slot.map_or(0, Slot::releases);
+            let first_delivery = view.queue.first_delivery(offset, slot.is_some_and(|slot| slot.is_from_source));
             if let Some(at) = slot.and_then(Slot::expires_at) {
                 self.expiries.remove(&(at, offset));
             }
@@ -189,7 +190,7 @@ impl LeaseTable {
             Lease {
                 offset,
                 token: AckToken { offset, nonce: self.nonce, serial },
-                attempt: attempt.max(view.queue.first_delivery(offset)),
+                attempt: attempt.max(first_delivery),
                 releases,
                 is_inherited: self.handed.delivered.range_of(offset).is_some(),
                 is_replayed: view.queue.entry(offset).is_some_and(|entry| entry.is_replayed),

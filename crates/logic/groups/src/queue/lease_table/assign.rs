@@ -67,7 +67,8 @@ impl LeaseTable {
             if matches!(state, Some(State::Leased { serial: current, .. }) if current == serial) {
                 self.lease_for_ever(offset, Some(to), now);
             }
-            let deliveries = step.view.queue.first_delivery(offset).into();
+            let is_from_source = self.slots.get(offset).is_some_and(|slot| slot.is_from_source);
+            let deliveries = step.view.queue.first_delivery(offset, is_from_source).into();
             self.assignments.insert(id, Message { offset, assignee: Some(to.clone()), delivered_at, deliveries });
         }
         if self.assignments.messages.len() > self.slots.leased() + limits::ASSIGNED_WITHOUT_LEASE_MAX {

@@ -13,6 +13,7 @@ use crate::queue::command::{Answer, MoveError, Moved, TooLarge};
 use crate::queue::config::QueueConfig;
 use crate::queue::entry::{DropCause, Entry, EntryState, TrimCause};
 use crate::queue::ids::Reason;
+use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, Pause, PausedBy};
@@ -150,9 +151,14 @@ pub(super) fn configure(step: &mut Step<'_>, ticket: Ticket, config: QueueConfig
     step.answer(ticket, Answer::Configure(Ok(())));
 }
 
-pub(super) fn restart(step: &mut Step<'_>, ticket: Ticket, start: Offset) {
+pub(super) fn restart(step: &mut Step<'_>, ticket: Ticket, start: Offset, delivered_below: Option<Offset>) {
+    let config = *step.view.config();
+    let created = match delivered_below {
+        Some(end) => Queue::new(config, start).note_deliveries(end),
+        None => Change::Configured { config, start },
+    };
     step.record(Change::Deleted);
-    change(step, ticket, Change::Configured { config: *step.view.config(), start });
+    change(step, ticket, created);
 }
 
 pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, Bytes)>) {

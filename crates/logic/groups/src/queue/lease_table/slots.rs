@@ -74,6 +74,7 @@ pub(super) struct Slot {
     pub(super) priority: Priority,
     /// The number of consecutive releases.
     releases: u8,
+    pub(super) is_from_source: bool,
 }
 
 const _: () = assert!(size_of::<Slot>() == 64);
@@ -91,6 +92,7 @@ impl Slot {
             lane: message.tenant.lane(),
             priority: message.priority,
             releases: 0,
+            is_from_source: message.is_from_source,
         }
     }
 

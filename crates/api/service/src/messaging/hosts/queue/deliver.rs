@@ -131,7 +131,6 @@ impl QueueHost<'_> {
         if !is_redelivered {
             self.store.note_progress(self.now);
         }
-        let is_redelivered = is_redelivered || message.properties.is_from_failover;
         let timeout_ms = self.queue.options.consumer_timeout_ms;
         Some(Item { consumer: key.1, offset, is_redelivered, message, bytes, timeout_ms })
     }

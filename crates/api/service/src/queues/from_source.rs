@@ -1,0 +1,36 @@
+//! Passes on to the copy of a message that the source of a mirror may have delivered it.
+//!
+//! A queue knows that by the offset, which a copy does not keep. So a record that is read for a move gets the header
+//! [`FROM_SOURCE`], and every queue delivers a record with that header as a repetition.
+
+use highwater_groups::queue::FROM_SOURCE;
+use highwater_proto::v1;
+use highwater_routing::message::Message;
+use highwater_types::batch::Record;
+
+use super::LocalQueue;
+use super::records::stored_form;
+use crate::read::message_of;
+use crate::sqs::record::header;
+
+impl LocalQueue {
+    /// Returns a record of this queue as another queue has to get it.
+    pub(crate) fn for_move(&self, mut record: v1::Record) -> v1::Record {
+        if record.offset < self.delivered_below().to_wire() && record.headers.iter().all(|it| it.name != FROM_SOURCE) {
+            record.headers.push(header(FROM_SOURCE, "true"));
+        }
+        record
+    }
+
+    /// Does the same for the stored form, and converts only a record that needs the header.
+    pub(super) fn stored_for_move(&self, record: Record) -> Record {
+        if record.offset < self.delivered_below() { stored_form(self.for_move(message_of(record))) } else { record }
+    }
+}
+
+/// Returns the message of such a record. A property stands for the header until the message is stored again.
+pub(super) fn moved_message(record: &Record, queue: &str) -> Message {
+    let mut message = Message::from_record(record, queue);
+    message.properties.is_from_failover |= record.headers.iter().any(|it| it.name.as_str() == FROM_SOURCE);
+    message
+}
