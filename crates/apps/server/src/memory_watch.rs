@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use highwater_broker::shortage::Shortage;
-use highwater_broker::usage::{UsageError, anonymous_bytes};
+use highwater_broker::usage::{AnonymousMemory, UsageError};
 use highwater_service::Host;
 use highwater_storage::give_back_free_memory;
 
@@ -85,7 +85,16 @@ impl MemoryWatch {
     /// A node runs without the watch on a system that does not report its memory.
     pub(crate) fn start(limit_bytes: u64, shortage: Shortage, host: Host) -> Self {
         let (running, stopped) = sync_channel(0);
+        let warn = |error: io::Error| tracing::warn!(%error, "limits.process_bytes is not enforced");
+        let memory = match AnonymousMemory::open() {
+            Ok(memory) => memory,
+            Err(error) => {
+                warn(io::Error::other(error));
+                return Self { _running: running };
+            }
+        };
         let mut watch = Watch {
+            memory,
             marks: Marks::below(limit_bytes),
             level: Level::Normal,
             trim_in: Duration::ZERO,
@@ -93,7 +102,6 @@ impl MemoryWatch {
             shortage,
             host,
         };
-        let warn = |error: io::Error| tracing::warn!(%error, "limits.process_bytes is not enforced");
         let run = move || loop {
             let pause = match watch.look() {
                 Ok(pause) => pause,
@@ -111,6 +119,7 @@ impl MemoryWatch {
 }
 
 struct Watch {
+    memory: AnonymousMemory,
     marks: Marks,
     level: Level,
     trim_in: Duration,
@@ -141,12 +150,12 @@ impl Watch {
 
     /// Leaves out the allocator's free memory where it could decide the level.
     fn measure(&mut self) -> Result<u64, UsageError> {
-        let used = anonymous_bytes()?;
+        let used = self.memory.bytes()?;
         let level = self.marks.level(used, self.level);
         if level > self.level || (level > Level::Normal && self.trim_in.is_zero()) {
             give_back_free_memory();
             self.trim_in = TRIM_INTERVAL;
-            return anonymous_bytes();
+            return self.memory.bytes();
         }
         Ok(used)
     }

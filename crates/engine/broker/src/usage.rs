@@ -4,6 +4,7 @@
 //!
 //! Never: waits for a disk. These files are views of kernel memory, so reading them does not block.
 
+use std::io::Seek as _;
 use std::path::Path;
 use std::sync::OnceLock;
 use std::{fs, io};
@@ -67,14 +68,29 @@ impl Usage {
     }
 }
 
-/// Returns the resident memory of this process that the kernel cannot take back, so without mapped files.
-///
-/// # Errors
-/// As [`Usage::read`].
-pub fn anonymous_bytes() -> Result<u64, UsageError> {
-    let field = "RssAnon";
-    let kib = kib_of(&read(STATUS)?, field).ok_or(UsageError::Unexpected { path: STATUS, field })?;
-    Ok(kib * 1024)
+/// Measures the resident memory of this process that the kernel cannot take back, so without mapped files. It keeps its
+/// file open, so that it also works while the process can open no further file.
+#[derive(Debug)]
+pub struct AnonymousMemory(fs::File);
+
+impl AnonymousMemory {
+    /// # Errors
+    /// When `/proc` is not mounted.
+    #[allow(clippy::disallowed_methods, reason = "this file is a view of the kernel, and on no disk")]
+    pub fn open() -> Result<Self, UsageError> {
+        fs::File::open(STATUS).map(Self).map_err(|source| UsageError::Unreadable { path: STATUS, source })
+    }
+
+    /// # Errors
+    /// As [`Usage::read`].
+    pub fn bytes(&mut self) -> Result<u64, UsageError> {
+        let unreadable = |source| UsageError::Unreadable { path: STATUS, source };
+        self.0.rewind().map_err(unreadable)?;
+        let status = io::read_to_string(&self.0).map_err(unreadable)?;
+        let field = "RssAnon";
+        let kib = kib_of(&status, field).ok_or(UsageError::Unexpected { path: STATUS, field })?;
+        Ok(kib * 1024)
+    }
 }
 
 /// Returns a name of this process that is unique across machines. Nodes that report the same name run in one process

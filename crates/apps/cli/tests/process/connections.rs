@@ -65,8 +65,8 @@ fn running_out_of_files_is_logged_once() {
     let before = prlimit(Some(pid), Resource::Nofile, Rlimit { current: Some(3), ..limit }).unwrap();
     let mut waiting = TcpStream::connect(fixture.address("gRPC ")).unwrap();
     waiting.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
-    // Long enough for several attempts to accept it.
-    waiting.set_read_timeout(Some(Duration::from_millis(600))).unwrap();
+    // Long enough for several attempts to accept it, and for a measurement of the memory.
+    waiting.set_read_timeout(Some(Duration::from_millis(1_500))).unwrap();
     assert!(waiting.read(&mut [0]).is_err(), "it cannot be accepted");
 
     prlimit(Some(pid), Resource::Nofile, before).unwrap();
