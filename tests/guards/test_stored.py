@@ -100,7 +100,9 @@ def test_the_patterns_of_a_subscriber_hold_up_nobody(scene):
 def test_changes_of_a_costly_policy_hold_up_nobody(scene):
     scene.ask("PUT", "/api/vhosts/app", user="admin")
     scene.ask("PUT", f"/api/permissions/app/{APP}", {"configure": ".*", "write": ".*", "read": ".*"}, "admin")
-    for number in range(200):
+    # The matching is optimized in every build. The four changes together take about three seconds of CPU time.
+    scene.seconds_max = 1
+    for number in range(60):
         scene.ask("PUT", f"/api/exchanges/app/{number:x<250}", {"type": "direct"})
 
     def change(letter):
