@@ -122,7 +122,7 @@ impl Script {
         }
     }
 
-    /// Parses `produce count=3 key=a priority=9 at=500 ttl=100 tenant=x`, or `produce unreadable`.
+    /// Parses `produce count=3 key=a priority=9 at=500 ttl=100 tenant=x`, `produce unreadable` or `produce from-source`.
     fn produce(&mut self, words: &Words<'_>) -> String {
         let after = |key| words.number::<i64>(key).map(|ms| Timestamp::from_ms(self.leader.wall_ms + ms));
         if words.plain.contains(&"unreadable") {
@@ -135,6 +135,7 @@ impl Script {
                 tenant: Tenant::new(words.pairs.get("tenant").map_or(0, |tenant| hash(tenant))),
                 deliver_at: after("in"),
                 expires_at: after("ttl"),
+                is_from_source: words.plain.contains(&"from-source"),
                 ..Message::plain(offset(self.log.len() as u64))
             });
         }

@@ -107,6 +107,7 @@ impl LeaseTable {
             priority: slot.priority.get().into(),
             lane: slot.lane.into(),
             expires_at: slot.expires_at(),
+            is_from_source: slot.is_from_source,
         };
         Some((self.workers.name(worker)?, lease))
     }
@@ -143,6 +144,7 @@ impl LeaseTable {
             priority: Priority::of_level(u8::try_from(lease.priority).unwrap_or(u8::MAX)),
             tenant: Tenant::new(lease.lane),
             expires_at: lease.expires_at,
+            is_from_source: lease.is_from_source,
             ..Message::plain(offset)
         });
         let since = Moment::new(now.get().saturating_sub(lease.held_ms.saturating_add(passed_ms)));
