@@ -124,11 +124,23 @@ def _exchange(link: socket.socket, request: bytes) -> bytes:
         return answer.read(int.from_bytes(length, "big"))
 
 
+def log_in(link: socket.socket, user: str) -> None:
+    """Log in with SASL PLAIN."""
+    _exchange(link, _head(17, 1) + _encode("PLAIN", is_flexible=False))
+    _exchange(link, _head(36, 1) + _encode(f"\0{user}\0{PASSWORD}", "x", is_flexible=False))
+
+
+def frame(key: int, layout: str) -> bytes:
+    """Return a request in a version that is not flexible, with its length."""
+    words = iter(layout.split())
+    request = _head(key, int(next(words))) + _encode(_fields(words, b""), is_flexible=False)
+    return struct.pack(">i", len(request)) + request
+
+
 def _call(scene: Scene, head: bytes, user: str | None, body: bytes) -> bytes:
     with scene.connect("kafka") as link:
         if user:
-            _exchange(link, _head(17, 1) + _encode("PLAIN", is_flexible=False))
-            _exchange(link, _head(36, 1) + _encode(f"\0{user}\0{PASSWORD}", "x", is_flexible=False))
+            log_in(link, user)
         return _exchange(link, head + body)[:200]
 
 

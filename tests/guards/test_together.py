@@ -9,7 +9,6 @@ import pytest
 from pika.exceptions import AMQPConnectionError
 from redis import ResponseError
 
-import over_grpc
 from nodes import until
 from over_amqp import leak_channels, leave_frame_incomplete
 from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene
@@ -120,21 +119,3 @@ def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
     with ThreadPoolExecutor(len(readers)) as pool:
         list(pool.map(read, readers))
     scene.check_writes()
-
-
-def test_many_descriptions_of_a_large_group_take_turns(start):
-    nodes = start(1, SETTINGS | {"limits.replicas": 300})
-    wide = Scene(nodes, 0, 1)
-    wide.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 200})
-    with over_grpc.connect(wide) as link:
-
-        def call(method, fields):
-            request = over_grpc.encode({"group=1": "app-large"} | fields)
-            return over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request)
-
-        for partition in range(200):
-            offset = {"topic=1": "app-wide", "partition=2": partition, "metadata=5": "m" * 4_000}
-            assert call("CommitOffsets", {"offsets=2": [offset]}) == b""
-        fill_sets(wide.redis(APP))
-        with ThreadPoolExecutor(250) as pool:
-            assert all(b"mmmm" in answer for answer in pool.map(call, ["DescribeGroup"] * 250, [{}] * 250))

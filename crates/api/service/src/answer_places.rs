@@ -3,7 +3,7 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use tokio::time::timeout;
 
 use crate::{Budget, Result, Service};
@@ -11,13 +11,50 @@ use crate::{Budget, Result, Service};
 /// The longest time for which a list keeps its place without an answer.
 const PLACE_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Service {
-    /// Waits until the client may fetch one more answer that has no memory yet. Returns `None` if it needs no place.
-    pub(crate) async fn answer_place(&self) -> Result<Option<BytePermit>> {
-        if self.holder().is_none() || self.request.answer_place.initialized() {
-            return Ok(None);
+/// The answers that take turns with each other. A user has places for each kind, so that a slow kind delays no other.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Places {
+    /// Messages of queues, and lists of them.
+    Messages,
+    /// Descriptions and lists of groups, which keep their places however long a coordinator takes.
+    Groups,
+    /// Committed offsets, which a consumer needs before it can read.
+    Offsets,
+    /// Entries of streams.
+    Entries,
+    /// Assignments of such entries to consumers.
+    Assignments,
+    /// Reads of logs, which have their places only while they run.
+    Reads,
+}
+
+impl Places {
+    pub(crate) fn holder(self, user: &Holder) -> Holder {
+        match self {
+            Self::Messages => user.clone(),
+            Self::Groups => user.part("groups"),
+            Self::Offsets => user.part("offsets"),
+            Self::Entries => user.part("entries"),
+            Self::Assignments => user.part("assignments"),
+            Self::Reads => user.part("reads"),
         }
-        Ok(Some(self.budget(Budget::FetchedAnswers).acquire(1).await?))
+    }
+}
+
+impl Service {
+    /// Returns the client's places of a kind, or `None` if the request needs no further place.
+    fn places(&self, kind: Places) -> Option<ByteBudget> {
+        if self.request.answer_place.initialized() {
+            return None;
+        }
+        let holder = kind.holder(self.holder()?);
+        Some(self.budgets.share(Budget::FetchedAnswers, Some(&holder)))
+    }
+
+    /// Waits until the client may fetch one more answer that has no memory yet. Returns `None` if it needs no place.
+    pub(crate) async fn answer_place(&self, kind: Places) -> Result<Option<BytePermit>> {
+        let Some(places) = self.places(kind) else { return Ok(None) };
+        Ok(Some(places.acquire(1).await?))
     }
 
     /// Keeps a place until the request ends, by when its front has counted the answer.
@@ -25,56 +62,41 @@ impl Service {
         let _has_one = self.request.answer_place.set(place);
     }
 
-    /// Takes a place for a request that describes groups. These have places of their own, because they keep them however long
-    /// a coordinator takes.
-    pub(crate) async fn keep_place_for_groups(&self) -> Result<()> {
-        if !self.request.answer_place.initialized() {
-            self.keep_answer_place(self.place_of_kind("groups").await?);
-        }
+    /// Waits for a place, and keeps it until the request ends.
+    pub(crate) async fn take_answer_place(&self, kind: Places) -> Result<()> {
+        self.keep_answer_place(self.answer_place(kind).await?);
         Ok(())
     }
 
-    async fn place_of_kind(&self, kind: &str) -> Result<Option<BytePermit>> {
-        let Some(holder) = self.holder() else { return Ok(None) };
-        Ok(Some(self.budgets.share(Budget::FetchedAnswers, Some(&holder.part(kind))).acquire(1).await?))
-    }
-
-    /// Fetches an answer that can be fetched again. One that waits for the bucket or for a frozen node gives its place up, so that
-    /// it does not delay the user's receives. If no place is free afterwards, it is fetched once more, and keeps its place then.
-    pub(crate) async fn with_answer_place<T, F: Future<Output = Result<T>>>(&self, fetch: impl Fn() -> F) -> Result<T> {
-        let (mut place, mut fetching) = (self.answer_place().await?, pin!(fetch()));
-        if place.is_none() {
-            return fetching.await;
-        }
-        let mut answer = timeout(PLACE_TIMEOUT, &mut fetching).await.ok().transpose()?;
-        if answer.is_none() {
-            drop(place);
-            let late = fetching.as_mut().await?;
-            place = self.budget(Budget::FetchedAnswers).try_acquire(1);
-            answer = place.is_some().then_some(late);
-        }
-        if let Some(answer) = answer {
-            self.keep_answer_place(place);
-            return Ok(answer);
-        }
-        self.keep_answer_place(self.answer_place().await?);
-        fetching.set(fetch());
-        fetching.await
-    }
-
-    /// Fetches an answer that cannot be fetched again, and returns its place unless it has waited as long as described above.
-    /// Each `kind` has places of its own.
+    /// Fetches an answer, and returns it with its place. A fetch that waits for the bucket or for a frozen node gives its
+    /// place up, so that it does not delay the user's other requests.
     pub(crate) async fn once_with_answer_place<T>(
         &self,
-        kind: &str,
+        kind: Places,
         mut fetching: Pin<&mut impl Future<Output = Result<T>>>,
     ) -> Result<(T, Option<BytePermit>)> {
-        if let Some(place) = self.place_of_kind(kind).await?
+        if let Some(place) = self.answer_place(kind).await?
             && let Ok(answer) = timeout(PLACE_TIMEOUT, &mut fetching).await
         {
             return Ok((answer?, Some(place)));
         }
         Ok((fetching.await?, None))
+    }
+
+    /// Does the same for a list of messages, and keeps the place. If the list has given its place up and finds none free
+    /// afterwards, it waits for one and is fetched again.
+    pub(crate) async fn with_answer_place<T, F: Future<Output = Result<T>>>(&self, fetch: impl Fn() -> F) -> Result<T> {
+        let mut fetching = pin!(fetch());
+        let (answer, place) = self.once_with_answer_place(Places::Messages, fetching.as_mut()).await?;
+        let Some(places) = self.places(Places::Messages) else { return Ok(answer) };
+        if let Some(place) = place.or_else(|| places.try_acquire(1)) {
+            self.keep_answer_place(Some(place));
+            return Ok(answer);
+        }
+        drop(answer);
+        self.take_answer_place(Places::Messages).await?;
+        fetching.set(fetch());
+        fetching.await
     }
 
     /// Returns the permit for records of another node, which have one already if they are large and for a user.

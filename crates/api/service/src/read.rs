@@ -7,6 +7,7 @@
 mod lookup;
 mod records;
 mod stream;
+mod turns;
 
 use std::time::Duration;
 
@@ -86,15 +87,15 @@ impl Service {
         let handle = self.partition(&request.topic, request.partition)?;
         let from = resolve(&handle, request.from).await?;
         let bytes_max = bytes_of(request.bytes_max, limits::ANSWER_BYTES_DEFAULT, limits::READ_BYTES_MAX);
-        let read = handle.read(ReadFrom {
+        let read = ReadFrom {
             from,
             bytes_max,
             bytes_min: bytes_of(request.bytes_min, 1, bytes_max),
             wait: wait_of(request.wait_ms_max),
             may_follow: request.may_follow,
-        });
+        };
         let result = tokio::select! {
-            result = read => result?,
+            result = self.read_log(&handle, read) => result?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
         self.fetched(result, request.form(), OffsetRange::new(from, Offset::MAX), bytes_max).await

@@ -260,6 +260,11 @@ impl Service {
         self.request.forwarded_user.as_ref().filter(|_| *self.login() == Login::Node)
     }
 
+    /// Returns who gets a share for this client, also if another node has forwarded its request.
+    pub(crate) fn original_holder(&self) -> Option<Holder> {
+        self.holder().cloned().or_else(|| self.forwarded_user().cloned().map(Holder::User))
+    }
+
     /// Returns the user against whose shares the topics, groups and transactional ids of this request count.
     pub(crate) fn creator(&self) -> Option<UserName> {
         let user = match self.login() {
@@ -281,14 +286,12 @@ impl Service {
 
     /// Returns the client's share of the memory for answers.
     pub(crate) fn reader_memory(&self) -> ReaderMemory {
-        let forwarded = self.forwarded_user().cloned().map(Holder::User);
-        self.reader_memory.share_of(self.holder().or(forwarded.as_ref()))
+        self.reader_memory.share_of(self.original_holder().as_ref())
     }
 
     /// Returns the connections to other nodes, with the client's share of their calls.
     pub(crate) fn nodes(&self) -> forward::Nodes {
-        let forwarded = self.forwarded_user().cloned().map(Holder::User);
-        self.nodes.share_of(self.holder().or(forwarded.as_ref()), forwarded.is_some())
+        self.nodes.share_of(self.original_holder().as_ref(), self.forwarded_user().is_some())
     }
 
     pub(crate) fn address(&self) -> Option<IpAddr> {

@@ -136,7 +136,9 @@ impl Client {
                 partitions.check_followers(nearby, self.0.clock.instant());
             }
             let answer = Limits { bytes_max, view, nearby: nearby.as_ref() };
-            partitions.read_due(answer, &mut *self.lookup(may_follow)).await;
+            let mut lookup = self.lookup(may_follow);
+            self.0.read_in_turn(pin!(partitions.read_due(answer, &mut *lookup)), |bytes| *bytes).await;
+            drop(lookup);
             // If a replica cannot be watched, the client's next request gets the reason.
             if partitions.has_enough(request.bytes_min.min(allowed)) || wait.is_zero() || !partitions.arm() {
                 return;

@@ -19,6 +19,7 @@ use super::classic::{
 };
 use super::consumers::{ConsumerGroup, ConsumerHeartbeat, ConsumerState};
 use super::{delete_at, list, mismatched, offsets};
+use crate::answer_places::Places;
 use crate::{ApiError, Rejection, Result, Service, Subject, coordinators, share};
 
 #[derive(Debug)]
@@ -37,7 +38,7 @@ impl Service {
 
     /// Lists the groups that this node coordinates and the client may see, sorted by name.
     pub(crate) async fn group_overviews(&self) -> Result<Vec<GroupOverview>> {
-        self.keep_place_for_groups().await?;
+        self.take_answer_place(Places::Groups).await?;
         let mut groups = Vec::new();
         for number in 0..coordinators::count(&self.router).unwrap_or(0) {
             // The node that leads the coordinator lists its groups.
@@ -151,7 +152,7 @@ impl CoordinatedGroup<'_> {
         partitions: Option<Vec<TopicPartition>>,
     ) -> Result<Vec<(TopicPartition, Option<CommittedOffset>)>> {
         self.handle.confirm().await?;
-        self.service.keep_place_for_groups().await?;
+        self.service.take_answer_place(Places::Offsets).await?;
         match self.ask(Command::FetchOffsets { group: self.id.clone(), partitions }).await? {
             Answer::Fetch(offsets) => Ok(offsets?),
             other => Err(mismatched(&other)),
@@ -206,7 +207,7 @@ impl CoordinatedGroup<'_> {
     }
 
     async fn description(&self) -> Result<Description> {
-        self.service.keep_place_for_groups().await?;
+        self.service.take_answer_place(Places::Groups).await?;
         self.handle.confirm().await?;
         match self.ask(Command::DescribeGroup { group: self.id.clone() }).await? {
             Answer::Describe(found) => Ok(found?),

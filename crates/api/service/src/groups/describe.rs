@@ -13,6 +13,7 @@ use highwater_types::{Operation, TopicPartition};
 use super::list::wire_state_of;
 use super::mismatched;
 use crate::Service;
+use crate::answer_places::Places;
 use crate::error::Result;
 
 /// The maximum number of partitions that are queried for their lag concurrently.
@@ -23,7 +24,7 @@ impl Service {
     pub(crate) async fn describe_group(&self, request: v1::DescribeGroupRequest) -> Result<v1::DescribeGroupResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;
-        self.keep_place_for_groups().await?;
+        self.take_answer_place(Places::Groups).await?;
         let describe = |handle: CoordinatorHandle| async move { self.describe_local(&handle, group).await };
         let mut answer = self.at_coordinator(id, methods::DESCRIBE_GROUP, &request, describe).await?;
         if let Some(group) = &mut answer.group {

@@ -9,13 +9,14 @@ use highwater_proto::{methods, v1};
 use highwater_types::{NodeId, Operation, PartitionId, TopicPartition};
 
 use super::mismatched;
+use crate::answer_places::Places;
 use crate::error::{ApiError, Result};
 use crate::{Service, coordinators};
 
 impl Service {
     /// Lists the consumer groups of all coordinators, or of the one that another node requests.
     pub(crate) async fn list_groups(&self, request: v1::ListGroupsRequest) -> Result<v1::ListGroupsResponse> {
-        self.keep_place_for_groups().await?;
+        self.take_answer_place(Places::Groups).await?;
         let count = coordinators::count(&self.router).unwrap_or(0);
         let partitions: Vec<u32> = request.coordinator.map_or_else(|| (0..count).collect(), |one| vec![one]);
         let lists = partitions.into_iter().map(|partition| self.groups_of(partition, &request.states));

@@ -12,6 +12,7 @@ use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
 
 use super::calls::{Added, Additions, Entry, LastId, NewEntry, References, Refused, Removal, Span, Summary, Trim};
 use super::{Kind, Stream, StreamCall, StreamReply};
+use crate::answer_places::Places;
 use crate::produce::plain::bytes_at_most;
 use crate::queues::Proto;
 use crate::traces::{Delivered, Publishing};
@@ -134,7 +135,7 @@ impl Stream {
         if answer.permit.is_some() {
             return Ok((call.await?, None));
         }
-        self.service.once_with_answer_place("entries", call).await
+        self.service.once_with_answer_place(Places::Entries, call).await
     }
 
     /// Charges records to the client, and adds them to an answer. One that holds memory must not wait for more.

@@ -12,6 +12,7 @@ use highwater_types::{ErrorCode, Operation, RecordId};
 
 use super::calls::{GroupState, References, Removal, Span, Take};
 use super::{Assigned, Assignee, Entries, Kind, Limits, Stream, StreamCall, StreamReply, Transfer};
+use crate::answer_places::Places;
 use crate::{ApiError, Result};
 
 /// The most assigned messages in one list.
@@ -99,7 +100,7 @@ impl Group {
         call: StreamCall,
     ) -> Result<(StreamReply, Option<BytePermit>)> {
         let call = pin!(self.ask(action, operation, call));
-        self.stream.service.once_with_answer_place("assignments", call).await
+        self.stream.service.once_with_answer_place(Places::Assignments, call).await
     }
 
     /// Makes a call that the audit records.

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Deliveries, MESSAGES_MAX, Worker};
 use crate::Result;
+use crate::answer_places::Places;
 use crate::queues::calls::{Call, Reply};
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::watch::{Seat, Skipped};
@@ -128,7 +129,7 @@ impl Gathering<'_> {
 
     async fn take(&mut self, partition: u32) -> Result<Reply> {
         let (service, taken) = (&self.worker.service, &mut self.taken);
-        let place = service.answer_place().await?;
+        let place = service.answer_place(Places::Messages).await?;
         let (mut reply, permit) =
             self.worker.take(partition, self.left, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;
         let now = service.clock.instant();

@@ -1,0 +1,98 @@
+"""Many requests of one user that arrive together take turns, so they fill neither the memory nor the thread."""
+
+import contextlib
+import os
+import resource
+import selectors
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import over_grpc
+import over_kafka
+from clusters import running
+from nodes import SECONDS_MAX
+from scene import APP, MEMORY_BYTES, SETTINGS, Scene
+from test_together import fill_sets
+
+FETCH = 1
+OFFSET_FETCH = 9
+CONNECTIONS = 1_500
+
+
+def call_group(link, method, fields):
+    request = over_grpc.encode({"group=1": "app-large"} | fields)
+    return over_grpc.call(link, f"/highwater.v1.GroupService/{method}", APP, request)
+
+
+@pytest.fixture
+def large_group():
+    """Return a node with little free memory, and a group whose offsets have almost a megabyte."""
+    with running(1, SETTINGS | {"limits.replicas": 300}) as nodes:
+        scene = Scene(nodes, 0, 1)
+        scene.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 200})
+        with over_grpc.connect(scene) as link:
+            for partition in range(200):
+                offset = {"topic=1": "app-wide", "partition=2": partition, "metadata=5": "m" * 4_000}
+                assert call_group(link, "CommitOffsets", {"offsets=2": [offset]}) == b""
+        fill_sets(scene.redis(APP))
+        yield scene
+
+
+@contextlib.contextmanager
+def sent_together(scene, request):
+    """Send a request of Kafka on each of many connections while the node is frozen. Return the connections."""
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if files_max < 4 * CONNECTIONS:
+        pytest.skip(f"SKIPPED: a process may open only {files_max} files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    with contextlib.ExitStack() as stack:
+        links = []
+        for _ in range(CONNECTIONS):
+            links.append(stack.enter_context(scene.connect("kafka")))
+            over_kafka.log_in(links[-1], APP)
+        os.kill(scene.nodes.pid(), signal.SIGSTOP)
+        for link in links:
+            link.sendall(request)
+        os.kill(scene.nodes.pid(), signal.SIGCONT)
+        yield links
+
+
+def sizes_of_answers(links, count):
+    """Return the sizes of the first answers that begin, and close their connections."""
+    sizes = []
+    with selectors.DefaultSelector() as selector:
+        for link in links:
+            selector.register(link, selectors.EVENT_READ)
+        while len(sizes) < count:
+            ready = selector.select(SECONDS_MAX)
+            assert ready
+            for key, _ in ready:
+                selector.unregister(key.fileobj)
+                sizes.append(int.from_bytes(key.fileobj.recv(4), "big"))
+                key.fileobj.close()
+    return sizes
+
+
+def test_descriptions_of_a_large_group(large_group):
+    with over_grpc.connect(large_group) as link, ThreadPoolExecutor(250) as pool:
+        answers = pool.map(lambda _: call_group(link, "DescribeGroup", {}), range(250))
+        assert all(b"mmmm" in answer for answer in answers)
+
+
+def test_fetches_of_the_offsets_of_a_large_group(large_group):
+    request = over_kafka.frame(OFFSET_FETCH, "2 sapp-large i-1")
+    with large_group.resident_within(MEMORY_BYTES), sent_together(large_group, request) as links:
+        assert min(sizes_of_answers(links, 200)) > 800_000
+    large_group.check_writes()
+
+
+def test_large_fetches_hold_up_nobody(scene):
+    # The checksums are optimized in every build, and take several CPU seconds for all fetches.
+    scene.seconds_max = 1
+    for _ in range(9):
+        scene.ask("POST", f"/v1/topics/{APP}/messages", "x" * 900_000)
+    request = over_kafka.frame(FETCH, "4 i-1 i0 i0 i9000000 b0 [ s [ i0 q0 i9000000 ] ]")
+    with sent_together(scene, request) as links:
+        assert scene.withstands("fetches", lambda: min(sizes_of_answers(links, 200))) > 7_000_000
