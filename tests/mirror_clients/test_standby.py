@@ -156,6 +156,8 @@ def test_a_repetition_still_shows_after_each_kind_of_redrive_and_in_another_prot
         jobs.send("job")
         jobs.queue.hide(jobs.queue.take(1)[0], 0)
         until("it has died", lambda jobs=jobs, dead=dead: not jobs.take() and dead.queue.counts()[0] == 1)
+    source.command("topic create log")
+    source.command("produce log job")
     channel = Amqp(source, "back").channel
     channel.queue_declare("failed", durable=True)
     route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed"}
@@ -177,8 +179,9 @@ def test_a_repetition_still_shows_after_each_kind_of_redrive_and_in_another_prot
         assert job["Attributes"]["ApproximateReceiveCount"] == "2"
         assert not job.get("MessageAttributes")
     mirror.nodes.command("dlq redrive work --yes")
-    attempts = mirror.nodes.command("queue work work --group amqp --exit-when-empty -- printenv HIGHWATER_ATTEMPT")
-    assert "2" in attempts.splitlines()
+    for queue in ("work --group amqp", "log --group later"):
+        attempts = mirror.nodes.command(f"queue work {queue} --exit-when-empty -- printenv HIGHWATER_ATTEMPT")
+        assert "2" in attempts.splitlines()
 
 
 def test_a_deleted_queue_holds_up_no_promotion(start):

@@ -233,7 +233,7 @@ fn replayed_messages_have_the_bytes_of_feature_level_16() {
 fn the_queues_of_a_standby_have_the_bytes_of_feature_level_19() {
     let mut standby = QueuesImage::default();
     let mut records = standby.changes_toward(&image(), Offset::MAX);
-    records.push(QueueRecord::of_partition(Change::Following { source_end: Some(at(900)) }));
+    records.push(QueueRecord::of_partition(Change::Following { source_end: Some(at(900)), delivered_below: None }));
     check_bytes(("queue_standby", STANDBY), records.clone(), &record::encode(&records), record::decode);
     records.iter().for_each(|record| standby.replay(record));
     check_bytes(("queue_standby_image", STANDBY_IMAGE), standby.clone(), &standby.to_bytes(), QueuesImage::from_bytes);

@@ -157,7 +157,8 @@ impl Survey<'_> {
                 (_, None) => rules.push(rule),
             }
         }
-        let reason = "the source does not give out passwords; create it with 'highwater user create'";
+        let reason = "the source does not give out passwords; create it with 'highwater user create', once an \
+                      administrator exists";
         omissions.extend(self.image.missing_users(&rules).into_iter().map(|user| omission("user", user, reason)));
         Ok((Some(rules), omissions))
     }

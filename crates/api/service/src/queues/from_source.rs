@@ -1,4 +1,4 @@
-//! Passes on to the copy of a message that the source of a mirror may have delivered it.
+//! Passes on to the copy or the result of a message that the source of a mirror may have delivered it.
 //!
 //! A queue knows that by the offset, which a copy does not keep. So a record that is read for a move gets the header
 //! [`FROM_SOURCE`], and every queue delivers a record with that header as a repetition.
@@ -6,18 +6,20 @@
 use highwater_groups::queue::FROM_SOURCE;
 use highwater_proto::v1;
 use highwater_routing::message::Message;
+use highwater_types::Offset;
 use highwater_types::batch::Record;
 
 use super::LocalQueue;
 use super::records::stored_form;
+use crate::Result;
 use crate::read::message_of;
 use crate::sqs::record::header;
 
 impl LocalQueue {
     /// Returns a record of this queue as another queue has to get it.
     pub(crate) fn for_move(&self, mut record: v1::Record) -> v1::Record {
-        if record.offset < self.delivered_below().to_wire() && record.headers.iter().all(|it| it.name != FROM_SOURCE) {
-            record.headers.push(header(FROM_SOURCE, "true"));
+        if record.offset < self.delivered_below().to_wire() {
+            mark(&mut record);
         }
         record
     }
@@ -25,6 +27,21 @@ impl LocalQueue {
     /// Does the same for the stored form, and converts only a record that needs the header.
     pub(super) fn stored_for_move(&self, record: Record) -> Record {
         if record.offset < self.delivered_below() { stored_form(self.for_move(message_of(record))) } else { record }
+    }
+
+    /// Returns what is published with the ack of a message. The source may have published and delivered the same.
+    pub(super) async fn results_of(&self, offset: Offset, results: &[v1::Publication]) -> Result<Vec<v1::Publication>> {
+        let mut results = results.to_vec();
+        if self.is_from_source(offset).await? {
+            results.iter_mut().filter_map(|result| result.record.as_mut()).for_each(mark);
+        }
+        Ok(results)
+    }
+}
+
+fn mark(record: &mut v1::Record) {
+    if record.headers.iter().all(|it| it.name != FROM_SOURCE) {
+        record.headers.push(header(FROM_SOURCE, "true"));
     }
 }
 

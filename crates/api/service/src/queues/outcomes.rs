@@ -104,7 +104,8 @@ impl Service {
     ) -> v1::Settled {
         let ack = QueueAck { at, group: queue.group.clone(), worker: queue.worker.clone(), token };
         let is_done = || queue.is_done(token.offset);
-        match if is_done() { Ok(false) } else { self.ack_and_publish(ack, to).await } {
+        let publishing = async { self.ack_and_publish(ack, &queue.results_of(token.offset, to).await?).await };
+        match if is_done() { Ok(false) } else { publishing.await } {
             Ok(true) => settled(Ok(Settled::Acked), 0),
             Ok(false) => settled(if is_done() { Ok(Settled::AlreadyDone) } else { Err(SettleError::Stale) }, 0),
             Err(error) => refused(&error),

@@ -81,6 +81,26 @@ fn an_ack_that_is_refused_or_repeated_publishes_nothing() {
 }
 
 #[test]
+fn the_result_of_a_repetition_after_a_failover_is_a_repetition_too() {
+    with_three(Wire::Grpc, async |cluster| {
+        cluster.create_topic("orders", 1, 1).await;
+        cluster.create_topic("invoices", 1, 1).await;
+        let client = cluster.client().await;
+        let orders = client.queue("orders", GROUP);
+        let invoices = client.queue("invoices", GROUP);
+        let repeated = Record::new("tea").header("highwater-redelivered", "true");
+        for (order, attempt) in [(repeated, 2), (Record::new("coffee"), 1)] {
+            client.producer().build().send_and_wait("orders", order).await.unwrap();
+            let outcome = MessageOutcome::ack_and_publish("invoices", [Record::new("4 EUR")]);
+            orders.settle([receive(&orders).await.settle(outcome)]).await.unwrap();
+            let invoice = receive(&invoices).await;
+            assert_eq!(invoice.attempt, attempt);
+            invoices.settle([invoice.ack()]).await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn a_worker_whose_ack_is_refused_fails_the_message_with_the_cause() {
     with_three(Wire::Grpc, async |cluster| {
         cluster.create_topic("orders", 1, 1).await;

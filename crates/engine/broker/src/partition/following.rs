@@ -62,7 +62,8 @@ impl PartitionHandle {
         let ours = self.queues.image();
         let changes = move || {
             let changes = changes_of(&ours);
-            let following = Change::Following { source_end: ours.source_end().max(Some(source_end)) };
+            let following =
+                Change::Following { source_end: ours.source_end().max(Some(source_end)), delivered_below: None };
             let is_needed = !changes.is_empty() || ours.source_end().is_none();
             payloads(is_needed.then(|| QueueRecord::of_partition(following)).into_iter().chain(changes))
         };
@@ -81,9 +82,8 @@ impl PartitionHandle {
         delivered_below: Option<Offset>,
     ) -> Result<(), DeleteError> {
         let queues = self.queues.image();
-        let mut records = delivered_below.map(|end| queues.note_deliveries(end)).unwrap_or_default();
-        records.extend(restored::endings(&queues, lost));
-        records.push(QueueRecord::of_partition(Change::Following { source_end: None }));
+        let mut records: Vec<_> = restored::endings(&queues, lost).collect();
+        records.push(QueueRecord::of_partition(Change::Following { source_end: None, delivered_below }));
         self.commit_all(term, payloads(records.into_iter())).await
     }
 

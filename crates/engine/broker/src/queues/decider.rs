@@ -81,6 +81,8 @@ pub(crate) enum GroupRequest {
     Command(Command, Option<ReplySender<Answer, QueueError>>),
     /// Runs a read-only function on the queue group.
     Inspect(Inspection),
+    /// Asks about a leased message. Unlike an inspection, it waits for no read of the log.
+    IsFromSource(Offset, ReplySender<bool, QueueError>),
     /// Registers a worker that waits for messages.
     Wait(WorkerId, oneshot::Sender<usize>),
     /// Registers the one observer of the next death of a message.
@@ -121,6 +123,7 @@ impl GroupRequest {
     pub(super) fn refuse(self, error: QueueError) {
         match self {
             Self::Command(_, Some(reply)) => drop(reply.send(Err(error))),
+            Self::IsFromSource(_, reply) => drop(reply.send(Err(error))),
             Self::Inspect(inspection) => inspection(Err(error)),
             // A waiting worker wakes up, sends a command and gets the reason in the answer.
             Self::Command(_, None) | Self::Wait(..) | Self::WatchDeaths(_) | Self::Scanned(..) => {}
@@ -389,6 +392,9 @@ impl QueueGroups {
             GroupRequest::Command(command, reply) => group.decide(queue, command, reply, &context, batch),
             GroupRequest::Inspect(inspection) => {
                 group.inspect_later(inspection, context.log_end, now + INSPECTION_TIMEOUT);
+            }
+            GroupRequest::IsFromSource(offset, reply) => {
+                drop(reply.send(Ok(group.leases.is_from_source(queue, offset))))
             }
             GroupRequest::WatchDeaths(observer) => group.death_observer = Some(observer),
             GroupRequest::Wait(worker, wake) => group.wait(worker, wake),

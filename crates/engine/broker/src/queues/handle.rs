@@ -146,6 +146,16 @@ impl QueueHandle {
         seen.await.unwrap_or(Err(QueueError::NotLeader { leader: None }))
     }
 
+    /// Returns whether the source of a mirror may have delivered a leased message.
+    ///
+    /// # Errors
+    /// [`QueueError`].
+    pub async fn is_from_source(&self, group: &GroupId, offset: Offset) -> Result<bool, QueueError> {
+        let (reply, answer) = oneshot::channel();
+        self.request(group, GroupRequest::IsFromSource(offset, reply)).await?;
+        answer.await.unwrap_or(Err(QueueError::NotLeader { leader: None }))
+    }
+
     /// Resolves with the number of deliverable messages when there are some for the worker, and with an error when this
     /// node no longer leads. This is a hint: another worker may get them first.
     ///

@@ -343,6 +343,8 @@ pub struct QueuesImage {
     erased: Arc<Erased>,
     notes: Notes,
     source_end: Option<Offset>,
+    /// The value for queues that are created after a failover, because the source may have had them already.
+    delivered_below: Offset,
     saved_in_log: Arc<saved_in_log::SavedInLog>,
 }
 
@@ -420,7 +422,7 @@ impl QueuesImage {
             }
             Change::Erased { erasure } => Arc::make_mut(&mut self.erased).apply(erasure),
             Change::Noted { notes } => self.notes.apply(notes),
-            Change::Following { source_end } => self.source_end = *source_end,
+            Change::Following { source_end, delivered_below } => self.follow(*source_end, *delivered_below),
             Change::Adopted { outline } => {
                 Arc::make_mut(self.queues.entry(record.group.clone()).or_default()).adopt(outline);
             }
@@ -429,7 +431,7 @@ impl QueuesImage {
                 Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);
             }
             Change::Configured { config, start } => {
-                let fresh = || Arc::new(Queue::new(*config, *start));
+                let fresh = || Arc::new(Queue { delivered_below: self.delivered_below, ..Queue::new(*config, *start) });
                 let queue = self.queues.entry(record.group.clone()).or_insert_with(fresh);
                 Arc::make_mut(queue).replay(&record.change);
             }

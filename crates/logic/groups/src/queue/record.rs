@@ -152,8 +152,8 @@ pub enum Change {
     /// Notes of the partition are written or removed. Needs feature level 18.
     Noted { notes: Vec<Note> },
     /// The queues follow those of another cluster, whose log had this end; `None` releases them. Needs feature level 19, as
-    /// do the next two.
-    Following { source_end: Option<Offset> },
+    /// do the next two. At a failover, that cluster may have delivered the messages before `delivered_below`.
+    Following { source_end: Option<Offset>, delivered_below: Option<Offset> },
     /// The queue is like this one, except that it keeps the entries and records of its unfinished messages.
     Adopted { outline: Box<Queue> },
     /// Unfinished messages have these entries, or none.
@@ -185,7 +185,7 @@ oneof! {
         Marked { mark = 1, rewinds = 2 } = 21,
         Erased { erasure = 1 } = 22,
         Noted { notes = 1 } = 23,
-        Following { source_end = 1 } = 24,
+        Following { source_end = 1, delivered_below = 2 } = 24,
         Adopted { outline = 1 } = 25,
         EntriesAdopted { entries = 1 } = 26,
         Compacted { below = 1, messages = 2 } = 27,
@@ -313,8 +313,8 @@ impl fmt::Display for QueueRecord {
             Change::Marked { mark, rewinds } => write!(f, "marked group={group} id={} rewinds={rewinds}", mark.id),
             Change::Erased { erasure } => write!(f, "erased below={}{}", erasure.below, Words(&erasure.ranges)),
             Change::Noted { notes } => write!(f, "noted notes={}", notes.len()),
-            Change::Following { source_end: Some(end) } => write!(f, "following source_end={end}"),
-            Change::Following { source_end: None } => write!(f, "released"),
+            Change::Following { source_end: Some(end), .. } => write!(f, "following source_end={end}"),
+            Change::Following { source_end: None, .. } => write!(f, "released"),
             Change::Adopted { outline } => write!(f, "adopted start={}", outline.start()),
             Change::EntriesAdopted { entries } => write!(f, "entries-adopted entries={}", entries.len()),
             Change::Deleted => write!(f, "deleted group={group}"),

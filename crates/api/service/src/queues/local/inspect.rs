@@ -84,6 +84,12 @@ impl LocalQueue {
         self.committed(Queue::delivered_below).unwrap_or_default()
     }
 
+    /// Returns whether it may have delivered a leased message, or the one that has caused it.
+    pub(in crate::queues) async fn is_from_source(&self, offset: Offset) -> Result<bool> {
+        let Some(partition) = self.partition() else { return Ok(false) };
+        Ok(partition.queues().is_from_source(&self.group, offset).await?)
+    }
+
     pub(in crate::queues) fn has_copy(&self, target: u64, offset: Offset) -> bool {
         self.committed(|queue| queue.has_copy(target, offset)).unwrap_or(false)
     }

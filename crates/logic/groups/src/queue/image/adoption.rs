@@ -2,6 +2,8 @@
 //!
 //! Invariant: the image is valid after each of these records, so they may be spread over several log entries.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use highwater_types::{Offset, OffsetRange};
 
@@ -54,13 +56,13 @@ impl QueuesImage {
         records
     }
 
-    /// Returns the records which note that the source may have delivered the messages before an offset.
-    pub fn note_deliveries(&self, delivered_below: Offset) -> Vec<QueueRecord> {
-        let record = |(group, queue): (&GroupId, &Queue)| QueueRecord {
-            group: group.clone(),
-            change: queue.note_deliveries(delivered_below),
-        };
-        self.queues().map(record).collect()
+    pub(super) fn follow(&mut self, source_end: Option<Offset>, delivered_below: Option<Offset>) {
+        self.source_end = source_end;
+        let Some(end) = delivered_below else { return };
+        self.delivered_below = end;
+        for queue in self.queues.values_mut() {
+            Arc::make_mut(queue).delivered_below = end;
+        }
     }
 
     fn erasure_toward(&self, source: &Self, log_end: Offset) -> Option<Change> {
@@ -86,12 +88,6 @@ impl Queue {
 
     pub(in crate::queue) fn note_deliveries(&self, delivered_below: Offset) -> Change {
         Change::Adopted { outline: Box::new(Self { delivered_below, ..self.outline() }) }
-    }
-
-    /// Returns the number that the first delivery of a message shows. A delivery that the source may have made is shown to
-    /// the worker, but uses up no attempt.
-    pub(in crate::queue) fn first_delivery(&self, offset: Offset, is_from_source: bool) -> u32 {
-        if is_from_source || offset < self.delivered_below { 2 } else { 1 }
     }
 
     /// Returns the queue without the parts that can be large, and without leases.
@@ -190,11 +186,15 @@ mod tests {
         }
         let mut standby = QueuesImage::default();
         standby.saved_messages_of(&source).iter().for_each(|record| standby.replay(record));
-        standby.note_deliveries(end).iter().for_each(|record| standby.replay(record));
-        let restarted = QueuesImage::from_bytes(&standby.to_bytes()).unwrap();
+        standby.replay(&QueueRecord::of_partition(Change::Following { source_end: None, delivered_below: Some(end) }));
+        let mut restarted = QueuesImage::from_bytes(&standby.to_bytes()).unwrap();
         let queue = restarted.queue(&group).unwrap();
         assert!(queue.retained(saved).is_some() && !queue.is_done(acked));
-        assert_eq!([saved, end].map(|offset| queue.first_delivery(offset, false)), [2, 1]);
+        assert_eq!(queue.delivered_below(), end);
+
+        let later = GroupId::new("later").unwrap();
+        restarted.replay(&QueueRecord { group: later.clone(), change: change(0, 0) });
+        assert_eq!(restarted.queue(&later).unwrap().delivered_below(), end);
     }
 
     proptest! {

@@ -178,7 +178,7 @@ impl LeaseTable {
             self.handed.nonces.remove(&offset);
             let slot = self.slots.get(offset);
             let releases = slot.map_or(0, Slot::releases);
-            let first_delivery = view.queue.first_delivery(offset, slot.is_some_and(|slot| slot.is_from_source));
+            let first_delivery = self.first_delivery(view.queue, offset);
             if let Some(at) = slot.and_then(Slot::expires_at) {
                 self.expiries.remove(&(at, offset));
             }

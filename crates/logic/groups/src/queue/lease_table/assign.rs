@@ -67,8 +67,7 @@ impl LeaseTable {
             if matches!(state, Some(State::Leased { serial: current, .. }) if current == serial) {
                 self.lease_for_ever(offset, Some(to), now);
             }
-            let is_from_source = self.slots.get(offset).is_some_and(|slot| slot.is_from_source);
-            let deliveries = step.view.queue.first_delivery(offset, is_from_source).into();
+            let deliveries = self.first_delivery(step.view.queue, offset).into();
             self.assignments.insert(id, Message { offset, assignee: Some(to.clone()), delivered_at, deliveries });
         }
         if self.assignments.messages.len() > self.slots.leased() + limits::ASSIGNED_WITHOUT_LEASE_MAX {

@@ -131,6 +131,17 @@ impl LeaseTable {
         }
     }
 
+    /// Returns whether the source of a mirror may have delivered a scanned message, or the one whose copy it is.
+    pub fn is_from_source(&self, queue: &Queue, offset: Offset) -> bool {
+        offset < queue.delivered_below() || self.slots.get(offset).is_some_and(|slot| slot.is_from_source)
+    }
+
+    /// Returns the number that the first delivery of a message shows. A delivery that the source may have made is shown to
+    /// the worker, but uses up no attempt.
+    pub(super) fn first_delivery(&self, queue: &Queue, offset: Offset) -> u32 {
+        if self.is_from_source(queue, offset) { 2 } else { 1 }
+    }
+
     fn describe(&self, slot: &Slot, context: &Context) -> MessageState {
         let since = |earlier: u64, later: u64| later.saturating_sub(earlier);
         match slot.state {
