@@ -32,3 +32,8 @@ fn no_queue_groups_stop_a_node() {
 fn the_budgets_together_stop_no_node() {
     run_pytest("guards", &[WAIT, "test_together.py", "test_turns.py"], |_| {});
 }
+
+#[test]
+fn no_compressed_records_stop_a_node() {
+    run_pytest("guards", &[WAIT, "test_stored_compressed.py"], |_| {});
+}

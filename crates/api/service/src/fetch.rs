@@ -144,9 +144,8 @@ impl Partitions {
         }
     }
 
-    /// Reads the partitions that need it, without waiting, and returns the size of all results. A [`Partitions::reset`]
-    /// has to follow if this is cancelled.
-    pub(crate) async fn read_due(&mut self, limits: Limits<'_>, lookup: &mut Lookup<'_>) -> usize {
+    /// Reads the partitions that need it, without waiting. A [`Partitions::reset`] has to follow if this is cancelled.
+    pub(crate) async fn read_due(&mut self, limits: Limits<'_>, lookup: &mut Lookup<'_>) {
         for index in self.woken.take() {
             self.make_due(index);
         }
@@ -168,7 +167,6 @@ impl Partitions {
                 self.unarmed.push(index);
             }
         }
-        self.bytes
     }
 
     /// Returns whether the results need no wait: they have this many bytes, one is urgent, or there are no partitions.

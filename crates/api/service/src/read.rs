@@ -9,6 +9,7 @@ mod records;
 mod stream;
 mod turns;
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use highwater_types::{ErrorCode, Offset, OffsetRange, limits};
 use prost::Message;
 
 use self::records::Unpacking;
-pub(crate) use self::records::message_of;
+pub(crate) use self::records::{kept_message_of, message_of};
 use super::Service;
 use super::answers::{Answer, COPIED_BELOW_BYTES};
 use super::convert::{bytes_of, position_of, wait_of};
@@ -87,15 +88,15 @@ impl Service {
         let handle = self.partition(&request.topic, request.partition)?;
         let from = resolve(&handle, request.from).await?;
         let bytes_max = bytes_of(request.bytes_max, limits::ANSWER_BYTES_DEFAULT, limits::READ_BYTES_MAX);
-        let read = ReadFrom {
+        let read = pin!(handle.read(ReadFrom {
             from,
             bytes_max,
             bytes_min: bytes_of(request.bytes_min, 1, bytes_max),
             wait: wait_of(request.wait_ms_max),
             may_follow: request.may_follow,
-        };
+        }));
         let result = tokio::select! {
-            result = self.read_log(&handle, read) => result?,
+            result = self.read_in_turn(read) => result?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
         self.fetched(result, request.form(), OffsetRange::new(from, Offset::MAX), bytes_max).await

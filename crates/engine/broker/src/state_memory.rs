@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use highwater_metadata::TopicHolder;
+use highwater_types::shares::MemoryState;
 use highwater_types::shares::{MEMORY_IS_SHORT, may_hold};
 use tokio::sync::Notify;
 
@@ -185,6 +186,11 @@ impl Account {
         if let Some(charge) = &self.0 {
             charge.set(part, bytes);
         }
+    }
+
+    /// Returns whether the cluster is short of memory.
+    pub(crate) fn memory_state(&self) -> MemoryState {
+        self.0.as_ref().map_or(MemoryState::Enough, |charge| charge.memory.shortage().state())
     }
 
     /// Returns the size of all parts.

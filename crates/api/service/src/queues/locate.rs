@@ -3,14 +3,13 @@
 mod anywhere;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::partition::{PartitionHandle, ReadFrom};
+use highwater_broker::partition::{PartitionHandle, ReadFrom, decode_batches, is_compressed};
 use highwater_metadata::SQS_GROUP;
 use highwater_proto::{methods, v1};
-use highwater_runtime::blocking;
 use highwater_types::{Offset, OffsetRange, TopicName, batch};
 
 use super::Declared;
@@ -22,7 +21,7 @@ use super::records::{read, stored_form};
 use super::roles::{Past, Targets};
 use crate::Service;
 use crate::error::{ApiError, Result};
-use crate::read::message_of;
+use crate::read::{kept_message_of, message_of};
 use crate::sqs::record::offset_of_id;
 use crate::streams::Ids;
 
@@ -172,7 +171,7 @@ async fn search(
     let mut search_in = async |batches: Vec<Bytes>, first: Offset| {
         let key = request.key.clone();
         let id = request.message_id.clone();
-        let some = blocking(move || matching(batches, first, key.as_ref(), &id, ids)).await;
+        let some = decode_batches(batches, move |batches| matching(batches, first, key.as_ref(), &id, ids, most)).await;
         found.extend(some.map_err(|_| ApiError::shutting_down())??);
         // Keeps only the newest, which come last, and one more than fits into an answer, to know whether there are
         // more.
@@ -190,7 +189,10 @@ async fn search(
             break;
         }
         from = read.next_offset;
-        search_in(read.batches, first).await?;
+        // Each compressed batch may be large, so it gets a turn of its own.
+        for some in read.batches.split_inclusive(is_compressed) {
+            search_in(some.to_vec(), first).await?;
+        }
     }
     found.reverse();
     Ok(found)
@@ -204,8 +206,17 @@ fn saved_before(handle: &PartitionHandle, end: Offset) -> Vec<Bytes> {
     by_offset.into_values().cloned().collect()
 }
 
-fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str, ids: Ids) -> Result<Vec<v1::Record>> {
-    let mut found = Vec::new();
+/// Returns the last `most` records that match.
+fn matching(
+    batches: Vec<Bytes>,
+    first: Offset,
+    key: Option<&Bytes>,
+    id: &str,
+    ids: Ids,
+    most: usize,
+) -> Result<Vec<v1::Record>> {
+    let has_compressed = batches.iter().any(is_compressed);
+    let mut found = VecDeque::new();
     for bytes in batches {
         // A record that cannot be read has no key to compare.
         for record in batch::each_record(bytes)?.filter_map(|(_, record)| record.ok()) {
@@ -215,9 +226,12 @@ fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str, i
                 || has_id(id, record.value.as_deref(), headers)
                 || ids.of_stored(&record).to_string() == id;
             if record.offset >= first && has_key && is_named {
-                found.push(message_of(record));
+                found.push_back(record);
+            }
+            if found.len() > most {
+                found.pop_front();
             }
         }
     }
-    Ok(found)
+    Ok(found.into_iter().map(|record| kept_message_of(record, has_compressed)).collect())
 }

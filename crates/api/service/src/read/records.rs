@@ -7,6 +7,7 @@
 //! - Decompression runs on a thread where blocking is allowed.
 
 use bytes::Bytes;
+use highwater_broker::partition::detach;
 use highwater_proto::v1;
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_runtime::blocking;
@@ -147,7 +148,6 @@ fn taken(batches: Vec<Bytes>, wanted: OffsetRange, bytes_max: usize) -> Result<T
     for bytes in batches {
         let header = BatchHeader::read(&bytes)?;
         taken.next_offset = header.next_offset();
-        let before = taken.records.len();
         for (offset, record) in batch::each_record(bytes)?.skip_while(|(offset, _)| *offset < wanted.start) {
             let record = record.and_then(|record| fitting(&header, record));
             let bytes = record.as_ref().map_or(0, record_bytes);
@@ -159,29 +159,16 @@ fn taken(batches: Vec<Bytes>, wanted: OffsetRange, bytes_max: usize) -> Result<T
             match record {
                 Ok(record) => {
                     taken.bytes += bytes;
-                    taken.records.push(message_of(record));
+                    taken.records.push(kept_message_of(record, header.compression != Compression::None));
                 }
                 Err(reason) => taken.skip(offset, reason),
             }
-        }
-        let of_batch = taken.records.get_mut(before..).unwrap_or_default();
-        if header.compression != Compression::None && of_batch.len() < header.record_count as usize {
-            of_batch.iter_mut().for_each(detach);
         }
         if taken.stopped_before.is_some() {
             break;
         }
     }
     Ok(taken)
-}
-
-/// Copies the bytes of a record. As slices, they would keep the whole decompressed batch in memory while the answer waits
-/// for its client, although the permit covers only the records of the answer.
-fn detach(record: &mut v1::Record) {
-    let headers = record.headers.iter_mut().map(|header| &mut header.value);
-    for bytes in [&mut record.key, &mut record.value].into_iter().chain(headers).flatten() {
-        *bytes = Bytes::copy_from_slice(bytes);
-    }
 }
 
 /// Returns the record, or an error if it is too large for a message.
@@ -214,6 +201,14 @@ fn record_bytes(record: &Record) -> usize {
     let part = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter().map(|header| header.name.as_str().len() + part(&header.value) + 8);
     RECORD_OVERHEAD_BYTES + part(&record.key) + part(&record.value) + headers.sum::<usize>()
+}
+
+/// Converts a record so that it keeps no more of a decompressed batch in memory than its own bytes.
+pub(crate) fn kept_message_of(mut record: Record, is_compressed: bool) -> v1::Record {
+    if is_compressed {
+        detach(&mut record);
+    }
+    message_of(record)
 }
 
 pub(crate) fn message_of(record: Record) -> v1::Record {

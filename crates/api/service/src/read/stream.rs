@@ -6,7 +6,7 @@
 //! For a client that does not find leaders itself, a stream reads on this node or at the partition's leader, and
 //! continues at the same offset when the leader changes.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -238,10 +238,11 @@ impl ReadStream<'_> {
     async fn advance(&mut self, reading: Reading) -> Result<Option<Answer<v1::ReadResponse>>> {
         let credit = usize::try_from(self.credit).unwrap_or(usize::MAX);
         let bytes_max = reading.bytes_max.min(credit);
+        let read = pin!(read(&reading, bytes_max));
         let result = tokio::select! {
             biased;
             () = &mut self.shutdown => return Err(ApiError::shutting_down()),
-            result = read(self.service, &reading, bytes_max) => result?,
+            result = self.service.read_in_turn(read) => result?,
         };
         if result.batches.is_empty() && result.next_offset == reading.next {
             return Ok(None);
@@ -275,15 +276,15 @@ impl ReadStream<'_> {
 
 /// Waits for the first record, for as long as a single read may wait. Then waits for more records as the client
 /// requested.
-async fn read(service: &Service, reading: &Reading, bytes_max: usize) -> Result<ReadResult> {
+async fn read(reading: &Reading, bytes_max: usize) -> Result<ReadResult> {
     let (wait, may_follow) = (Duration::from_millis(limits::READ_WAIT_MS_MAX), reading.may_follow);
     let any = ReadFrom { from: reading.next, bytes_max, bytes_min: 1, wait, may_follow };
     let bytes_min = reading.bytes_min.min(bytes_max);
-    let result = service.read_log(&reading.handle, any).await?;
+    let result = reading.handle.read(any).await?;
     if result.batches.is_empty() || result.bytes >= bytes_min || reading.wait.is_zero() {
         return Ok(result);
     }
-    Ok(service.read_log(&reading.handle, ReadFrom { bytes_min, wait: reading.wait, ..any }).await?)
+    Ok(reading.handle.read(ReadFrom { bytes_min, wait: reading.wait, ..any }).await?)
 }
 
 /// Removes the batches that begin at `end` or later. A batch that contains `end` stays whole.

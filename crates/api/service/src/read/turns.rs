@@ -6,41 +6,37 @@
 //! Invariant: a read has no place while it waits for records, for the disk or for the bucket.
 
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::Poll;
-
-use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom, ReadResult};
+use std::time::Duration;
 
 use crate::answer_places::Places;
 use crate::{Budget, Service};
 
-/// A read of this size takes longer than the rest of its request.
-const LARGE_BYTES: usize = 128 << 10;
+/// A step of this length costs much more than a look at the other connections.
+const LONG_STEP: Duration = Duration::from_micros(100);
 
 impl Service {
-    /// Reads a partition of this node in turn with the user's other reads.
-    pub(super) async fn read_log(&self, handle: &PartitionHandle, from: ReadFrom) -> Result<ReadResult, ReadError> {
-        self.read_in_turn(pin!(handle.read(from)), |result| result.as_ref().map_or(0, |found| found.bytes)).await
-    }
-
-    /// Runs a read whenever it has one of the user's places. A large one keeps its place until other tasks have run.
-    pub(crate) async fn read_in_turn<T>(
-        &self,
-        mut reading: Pin<&mut impl Future<Output = T>>,
-        bytes_of: fn(&T) -> usize,
-    ) -> T {
+    /// Runs each step of a read with one of the user's places. A long step keeps its place until other tasks have run.
+    pub(crate) async fn read_in_turn<T>(&self, mut reading: Pin<&mut impl Future<Output = T>>) -> T {
         let Some(user) = self.original_holder() else { return reading.await };
         let places = self.budgets.share(Budget::FetchedAnswers, Some(&Places::Reads.holder(&user)));
         loop {
             let place = places.acquire(1).await;
+            let began = self.clock.instant();
             let progress = poll_fn(|context| Poll::Ready(reading.as_mut().poll(context))).await;
-            if let Poll::Ready(found) = progress {
-                if bytes_of(&found) >= LARGE_BYTES {
-                    tokio::task::yield_now().await;
-                }
-                return found;
+            let is_long = self.clock.instant() >= began + LONG_STEP;
+            if is_long {
+                tokio::task::yield_now().await;
             }
             drop(place);
+            if let Poll::Ready(found) = progress {
+                return found;
+            }
+            if is_long {
+                // The read may have woken its task during the pause.
+                continue;
+            }
             woken().await;
         }
     }

@@ -61,7 +61,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::compaction::SharedProgress;
 use self::counts::SharedRecount;
-pub use self::decode_batches::decode_batches;
+pub(crate) use self::decode_batches::Decompressed;
+pub use self::decode_batches::{decode_batches, detach, is_compressed};
 use self::deletions::DeletedBelow;
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_types::batch::{BatchError, BatchHeader, Record, each_record};
+use highwater_types::batch::{BatchError, BatchHeader, Compression, Record, each_record};
+use highwater_types::shares::MemoryState;
 use highwater_types::{Offset, OffsetRange};
 
-use super::decode_batches::decode_batches;
+use super::decode_batches::{Decompressed, decode_batches, decoded_bytes, detach};
 use super::error::ReadError;
 use super::read::{ReadFrom, ReadResult, Reader};
 use super::view::View;
@@ -47,11 +48,8 @@ impl Reader {
 
     /// Returns the records at the `requested` offsets (sorted), in that order. Records that retention removed, or that
     /// cannot be read, are missing; those of open and aborted transactions are not.
-    pub(crate) async fn records(&self, requested: &[Offset]) -> Result<Vec<Record>, RecordsError> {
-        Ok(self.records_within(requested, usize::MAX, true, Duration::MAX).await?.0)
-    }
-
-    /// Does the same until the records add up to `bytes_max`; also returns the number of offsets covered. With a limit on
+    ///
+    /// Stops when the records add up to `bytes_max`; also returns the number of offsets covered. With a limit on
     /// the wait for the bucket, only the first offset is awaited, and the result ends before a later one that is unreadable.
     pub(crate) async fn records_within(
         &self,
@@ -81,11 +79,12 @@ impl Reader {
             let rest = after(left, read.next_offset.max(first.saturating_add(1)));
             let here = left.get(..left.len() - rest.len()).unwrap_or_default().to_vec();
             let batches = holding(read.batches, &here);
-            let taken = decode_batches(batches, move |batches| taken(batches, &here)).await;
-            let taken = taken.map_err(|_| RecordsError::BrokenOff)??;
-            bytes += taken.iter().map(bytes_of).sum::<usize>();
+            let memory = self.memory.memory_state();
+            let taken = decode_batches(batches, move |batches| taken(batches, &here, memory)).await;
+            let (taken, stopped_before) = taken.map_err(|_| RecordsError::BrokenOff)??;
+            bytes += taken.iter().map(|record| decoded_bytes(record).max(1)).sum::<usize>();
             found.extend(taken);
-            left = rest;
+            left = stopped_before.map_or(rest, |offset| after(left, offset));
         }
         Ok((found, requested.len() - left.len()))
     }
@@ -105,11 +104,6 @@ impl Reader {
     }
 }
 
-/// Returns the size of a record's key and value, without its headers.
-fn bytes_of(record: &Record) -> usize {
-    [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum()
-}
-
 /// Returns the part of the sorted `offsets` that begins at `from`.
 fn after(offsets: &[Offset], from: Offset) -> &[Offset] {
     let first = offsets.partition_point(|offset| *offset < from);
@@ -127,13 +121,56 @@ fn holding(batches: Vec<Bytes>, requested: &[Offset]) -> Vec<Bytes> {
     batches.into_iter().filter(holds_some).collect()
 }
 
-fn taken(batches: Vec<Bytes>, requested: &[Offset]) -> Result<Vec<Record>, BatchError> {
+/// Returns the requested records, and the offset before which it has stopped because they are too large.
+fn taken(
+    batches: Vec<Bytes>,
+    requested: &[Offset],
+    memory: MemoryState,
+) -> Result<(Vec<Record>, Option<Offset>), BatchError> {
     let mut taken = Vec::with_capacity(requested.len());
-    let Some((first, last)) = requested.first().zip(requested.last()) else { return Ok(taken) };
+    let Some((first, last)) = requested.first().zip(requested.last()) else { return Ok((taken, None)) };
     let range = OffsetRange::new(*first, last.saturating_add(1));
+    let mut decompressed = Decompressed::for_kept_records(memory);
     for bytes in batches {
+        let head = BatchHeader::read(&bytes)?;
         let found = each_record(bytes)?.within(range).filter(|(offset, _)| requested.binary_search(offset).is_ok());
-        taken.extend(found.filter_map(|(_, record)| record.ok()));
+        for (offset, record) in found {
+            decompressed.count(&head, &record);
+            if decompressed.is_enough() && !taken.is_empty() {
+                return Ok((taken, Some(offset)));
+            }
+            let Ok(mut record) = record else { continue };
+            if head.compression != Compression::None {
+                detach(&mut record);
+            }
+            taken.push(record);
+        }
     }
-    Ok(taken)
+    Ok((taken, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::Timestamp;
+    use highwater_types::batch::{BatchBuilder, NO_HEADERS};
+
+    use super::*;
+
+    #[test]
+    fn compressed_records_are_taken_in_parts_of_at_least_one() {
+        let offsets: Vec<Offset> = (0..4).filter_map(Offset::new).collect();
+        for (compression, memory, count) in [
+            (Compression::None, MemoryState::Short, 4),
+            (Compression::Zstd, MemoryState::Enough, 2),
+            (Compression::Zstd, MemoryState::Short, 1),
+        ] {
+            let mut builder = BatchBuilder::new(compression);
+            for _ in &offsets {
+                builder.append(Timestamp::from_ms(1), None, Some(&vec![7; 900_000]), NO_HEADERS).unwrap();
+            }
+            let (records, stopped_before) = taken(vec![builder.finish().unwrap()], &offsets, memory).unwrap();
+            assert_eq!(records.len(), count);
+            assert_eq!(stopped_before, offsets.get(count).copied());
+        }
+    }
 }

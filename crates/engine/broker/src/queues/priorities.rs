@@ -8,12 +8,19 @@ use highwater_types::queue::headers::PRIORITY;
 use memchr::memmem::Finder;
 
 use super::headers::priority_of;
+use crate::partition::Decompressed;
 
-/// Returns where the batches, which cover a range, have the messages of each priority.
-pub(super) fn index(batches: Vec<Bytes>, range: OffsetRange) -> Result<PriorityIndex, BatchError> {
+/// Returns where the batches, which cover a range, have the messages of each priority. With compressed batches, the index
+/// may end earlier.
+pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange) -> Result<PriorityIndex, BatchError> {
     let (mut index, header_name) = (PriorityIndex::default(), Finder::new(PRIORITY));
+    let mut decompressed = Decompressed::default();
     for bytes in batches {
         let head = BatchHeader::read(&bytes)?;
+        if decompressed.is_enough() {
+            range.end = head.base_offset;
+            break;
+        }
         // Most batches have no priorities, and searching their bytes is much cheaper than decoding them.
         if head.compression == Compression::None && header_name.find(&bytes).is_none() {
             index.add(Priority::DEFAULT, OffsetRange::new(head.base_offset, head.next_offset()).intersection(range));
@@ -21,6 +28,7 @@ pub(super) fn index(batches: Vec<Bytes>, range: OffsetRange) -> Result<PriorityI
         }
         let mut runs: Vec<(Priority, OffsetRange)> = Vec::new();
         for (offset, record) in each_record(bytes)?.within(range) {
+            decompressed.count(&head, &record);
             let (priority, end) = (record.map_or(Priority::DEFAULT, |it| priority_of(&it)), offset.saturating_add(1));
             match runs.last_mut().filter(|(last, _)| *last == priority) {
                 Some((_, run)) => run.end = end,

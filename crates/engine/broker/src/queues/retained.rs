@@ -4,6 +4,8 @@
 //!
 //! Never: copies a backlog. A few messages are copied so that the log around them can go; many keep their segments.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_groups::queue::{Command, GroupId, Queue, QueueConfig, Scan, TrimCause, limits};
 use highwater_types::batch::{self, BatchBuilder, BatchError, Compression, Record, stamp};
@@ -106,15 +108,17 @@ impl QueueHandle {
         &self,
         group: &GroupId,
         reader: &Reader,
-        offsets: &[Offset],
+        mut offsets: &[Offset],
         mut room: usize,
     ) -> Result<(), RetainError> {
         // In small portions, because the messages may be many and large.
-        for some in offsets.chunks(64) {
-            if room == 0 {
-                break;
-            }
-            room = self.retain(group, reader, some, room).await?;
+        while room > 0
+            && let Some(some) = offsets.chunks(64).next()
+        {
+            let (found, searched) =
+                reader.records_within(some, limits::REQUEST_RETAINED_BYTES_MAX, true, Duration::MAX).await?;
+            room = self.retain(group, reader, found, room).await?;
+            offsets = offsets.get(searched..).unwrap_or_default();
         }
         Ok(())
     }
@@ -124,12 +128,12 @@ impl QueueHandle {
         &self,
         group: &GroupId,
         reader: &Reader,
-        offsets: &[Offset],
+        found: Vec<Record>,
         mut room: usize,
     ) -> Result<usize, RetainError> {
         let (mut records, mut bytes) = (Vec::new(), 0);
         let mut reserved = Vec::new();
-        for record in reader.records(offsets).await? {
+        for record in found {
             let offset = record.offset;
             let record = match to_bytes(&record) {
                 Ok(record) => record,

@@ -12,7 +12,7 @@ use highwater_types::{Offset, OffsetRange};
 
 use super::headers::ScannedGroup;
 use super::priorities::index;
-use crate::partition::{ReadError, Reader, RecordsError, decode_batches};
+use crate::partition::{Decompressed, ReadError, Reader, RecordsError, decode_batches};
 
 /// The most bytes for each read.
 const BYTES_MAX: usize = 1 << 20;
@@ -116,8 +116,15 @@ fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &ScannedGroup) -> Result
         (bytes + head.total_bytes as u64, records + u64::from(head.record_count))
     });
     let mut scan = Scan { range, record_bytes: bytes / records.max(1), ..Scan::default() };
+    let mut decompressed = Decompressed::default();
     for bytes in batches {
+        let head = BatchHeader::read(&bytes)?;
+        if decompressed.is_enough() {
+            scan.range.end = head.base_offset;
+            break;
+        }
         for (offset, record) in each_record(bytes)?.within(range) {
+            decompressed.count(&head, &record);
             match record {
                 Ok(record) => scan.messages.extend(name.message_of(&record)),
                 Err(error) => scan.unreadable.push(unreadable(offset, &error)),

@@ -7,6 +7,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use highwater_types::batch::{self, BatchHeader};
@@ -345,9 +346,13 @@ fn cursor_near(segment: &Segment, at_or_before: impl Fn(&Point) -> bool) -> Resu
 /// Returns the first record of a batch at or after `from` whose timestamp lies in `times`. Returns `None` for a batch
 /// that cannot be decoded: the broker does not check what clients compress, and the search skips such a batch.
 pub fn first_record(payload: Bytes, times: &RangeInclusive<Timestamp>, from: Offset) -> Option<(Offset, Timestamp)> {
-    if BatchHeader::read(&payload).ok()?.is_control {
+    /// A batch can decompress to 64 MiB, so the lookups of a process take turns.
+    static TURN: Mutex<()> = Mutex::new(());
+    let header = BatchHeader::read(&payload).ok()?;
+    if header.is_control {
         return None;
     }
+    let _turn = (header.compression != batch::Compression::None).then(|| TURN.lock());
     let mut records = batch::records(payload).ok()?.map_while(Result::ok);
     let found = records.find(|record| times.contains(&record.timestamp) && record.offset >= from)?;
     Some((found.offset, found.timestamp))

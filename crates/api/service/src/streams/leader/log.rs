@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom, View, decode_batches};
+use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom, View, decode_batches, is_compressed};
 use highwater_proto::v1;
 use highwater_types::batch::{BatchError, each_record};
 use highwater_types::{Offset, OffsetRange, RecordId};
 
 use crate::produce::plain::bytes_at_most;
-use crate::read::message_of;
+use crate::read::kept_message_of;
 use crate::streams::calls::{Added, Refused, Span};
 use crate::streams::other_topics::{Ids, id_at};
 use crate::{ApiError, Result};
@@ -249,8 +249,9 @@ fn decoded(
 ) -> Result<(Vec<v1::Record>, usize), BatchError> {
     let (mut records, mut bytes) = (Vec::new(), 0);
     for batch in batches {
+        let is_compressed = is_compressed(&batch);
         for (_, record) in each_record(batch)?.within(offsets) {
-            let record = message_of(record?);
+            let record = kept_message_of(record?, is_compressed);
             bytes += bytes_at_most(&record);
             records.push(record);
             if records.len() == max || bytes >= bytes_max {
