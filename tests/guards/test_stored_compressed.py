@@ -15,9 +15,10 @@ RECORDS = 640
 BATCH_RECORDS = 32
 READERS = 20
 TOPIC = "app-compressed"
+KEY = f"highwater:{TOPIC}:0"
 
 
-def produce(scene, topic):
+def producer_of(scene, topic):
     producer = Producer(
         {
             "bootstrap.servers": scene.nodes.address("kafka"),
@@ -32,6 +33,11 @@ def produce(scene, topic):
         }
     )
     producer.list_topics(topic, SECONDS_MAX)
+    return producer
+
+
+def produce(scene, topic):
+    producer = producer_of(scene, topic)
     for first in range(0, RECORDS, BATCH_RECORDS):
         for number in range(first, first + BATCH_RECORDS):
             producer.produce(topic, VALUE + b"%d" % number, "key")
@@ -55,7 +61,7 @@ def search(scene, _):
 
 
 def read_entry(scene, _):
-    return VALUE + b"0" in scene.redis(APP).xrange(f"highwater:{TOPIC}:0", count=1)[0][1].values()
+    return VALUE + b"0" in scene.redis(APP).xrange(KEY, count=1)[0][1].values()
 
 
 @pytest.mark.parametrize(("read", "count"), [(receive, READERS), (search, 1), (read_entry, READERS)])
@@ -74,3 +80,19 @@ def test_a_consumer_gets_compressed_messages_in_order(scene):
         channel = link.channel()
         for number in range(BATCH_RECORDS + 2):
             assert until("a message", lambda: channel.basic_get(QUEUE, auto_ack=True)[2]) == VALUE + b"%d" % number
+
+
+def test_a_group_that_waits_for_its_turn_does_not_take_the_stream_for_empty(scene):
+    scene.ask("POST", "/v1/topics", {"name": TOPIC, "partitions": 1})
+    producer = producer_of(scene, TOPIC)
+    for _ in range(1_000):
+        producer.produce(TOPIC, "value", headers=[("a", "")] * 1_000)
+    assert producer.flush(SECONDS_MAX) == 0
+
+    def read(number):
+        with scene.redis(APP) as redis:
+            redis.xgroup_create(KEY, f"app{number}", 0)
+            return redis.xreadgroup(f"app{number}", APP, {KEY: ">"}, 1)
+
+    with ThreadPoolExecutor(READERS) as pool:
+        assert all(pool.map(read, range(READERS)))

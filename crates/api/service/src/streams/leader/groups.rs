@@ -19,6 +19,8 @@ use crate::{ApiError, Result};
 const READ_MS: u64 = 10_000;
 /// How often a request for messages waits for the queue to read more of the log.
 const SCANS_MAX: usize = 3;
+/// The same while it has none, because an empty answer tells the client that the stream has ended.
+const FIRST_SCANS_MAX: usize = 100;
 /// The limit of assigned messages with which a group begins.
 const ASSIGNED_MAX: usize = 1_000_000;
 /// The largest answer to a request for messages, unless it has only one.
@@ -102,7 +104,10 @@ impl Leader<'_> {
     async fn lease(&self, Take { max, bytes_max, .. }: Take) -> Result<Vec<(Lease, v1::Record)>> {
         let (terms, mut taking) = (Terms { lease_ms: Some(READ_MS), ..Terms::default() }, Taking::default());
         let mut records = Records::within(bytes_max.min(TAKEN_BYTES_MAX), "");
-        for _ in 0..SCANS_MAX {
+        for round in 0..FIRST_SCANS_MAX {
+            if round >= SCANS_MAX && taking.len() > 0 {
+                break;
+            }
             let wanted = max - taking.len();
             self.queue.take_more(&mut taking, wanted, &terms, &mut records).await?;
             match (taking.len(), taking.awaited.take(), taking.stall) {
