@@ -12,8 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use highwater_metadata::TopicHolder;
-use highwater_types::shares::MemoryState;
-use highwater_types::shares::{MEMORY_IS_SHORT, may_hold};
+use highwater_types::shares::{MEMORY_IS_SHORT, MemoryState, may_hold};
 use tokio::sync::Notify;
 
 use self::eviction::Evictable;

@@ -86,7 +86,8 @@ fn compress_zstd(records: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
 /// Decompresses `compressed`, whose contents may have at most `bytes_max` bytes.
 pub(super) fn decompress(compression: Compression, compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>, BatchError> {
     let result = match compression {
-        // Snappy blocks can be decompressed directly into the output.
+        // The blocks of these codecs can be decompressed directly into the output.
+        Compression::Lz4 => lz4::decompress(compressed, bytes_max),
         Compression::Snappy => snappy::decompress(compressed, bytes_max),
         _ => decoder(compression, compressed).and_then(|read| read_bounded(read, bytes_max)),
     };

@@ -92,6 +92,8 @@ pub(super) fn decoded_bytes(record: &Record) -> usize {
 }
 
 /// Copies the bytes of a record. As slices, they would keep its whole decompressed batch in memory.
+///
+/// That also holds if the caller takes the whole batch: a slow consumer may be left with one record of each.
 pub fn detach(record: &mut Record) {
     for header in &mut record.headers {
         header.name = header.name.to_string().into();

@@ -14,6 +14,9 @@ use lz4_flex::block::{DecompressError, decompress_into};
 use lz4_flex::frame::{BlockMode, BlockSize, Error, FrameDecoder, FrameEncoder, FrameInfo};
 use twox_hash::XxHash32;
 
+use super::read_bounded;
+use crate::limits;
+
 const MAGIC: [u8; 4] = 0x184d_2204_u32.to_le_bytes();
 /// Version 1, independent blocks, and no dictionary.
 const PLAIN_FLAGS: u8 = 0b0110_0000;
@@ -39,6 +42,25 @@ pub(super) fn decoder(compressed: &[u8]) -> Box<dyn Read + '_> {
         Some(decoder) => Box::new(decoder),
         None => Box::new(FrameDecoder::new(compressed)),
     }
+}
+
+/// Returns the contents of the first frame. Each block is written to its final place, which saves a copy of all bytes.
+pub(super) fn decompress(compressed: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
+    let Some(mut decoder) = Decoder::new(compressed) else {
+        return read_bounded(FrameDecoder::new(compressed), bytes_max);
+    };
+    // A frame that compresses badly then needs no second allocation.
+    decoder.buffer.reserve_exact(compressed.len());
+    let mut end = 0;
+    while end <= bytes_max {
+        let size = decoder.next_block(end)?;
+        if size == 0 {
+            decoder.buffer.truncate(end);
+            return Ok(decoder.buffer);
+        }
+        end += size;
+    }
+    Err(io::ErrorKind::FileTooLarge.into())
 }
 
 struct Decoder<'a> {
@@ -75,8 +97,8 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    /// Puts the next block into the buffer, and returns its size; 0 at the end.
-    fn next_block(&mut self) -> io::Result<usize> {
+    /// Puts the next block into the buffer at `start`, and returns its size; 0 at the end.
+    fn next_block(&mut self, start: usize) -> io::Result<usize> {
         // The end mark is optional.
         let Ok(field) = take(&mut self.rest).map(u32::from_le_bytes) else { return Ok(0) };
         if field == 0 {
@@ -88,24 +110,37 @@ impl<'a> Decoder<'a> {
             return Err(Error::BlockChecksumError.into());
         }
         let size = if field & IS_STORED == 0 {
-            self.decompress(block).map_err(Error::DecompressionError)?
+            self.decompress(block, start).map_err(Error::DecompressionError)?
         } else {
-            block.clone_into(&mut self.buffer);
+            self.buffer.truncate(start);
+            self.reserve_up_to(start + block.len());
+            self.buffer.extend_from_slice(block);
             block.len()
         };
         self.content.0 += size as u64;
         if self.flags & HAS_CONTENT_CHECKSUM != 0 {
-            self.content.1.write(self.buffer.get(..size).unwrap_or_default());
+            self.content.1.write(self.buffer.get(start..start + size).unwrap_or_default());
         }
         Ok(size)
     }
 
-    fn decompress(&mut self, block: &[u8]) -> Result<usize, DecompressError> {
+    /// Doubles the buffer as needed, but only up to the largest batch and one more block.
+    fn reserve_up_to(&mut self, end: usize) {
+        if end > self.buffer.capacity() {
+            let limit = limits::BATCH_DECOMPRESSED_BYTES_MAX;
+            let doubled = end.next_power_of_two();
+            let capacity = if doubled < limit { doubled } else { end.max(limit + self.block_bytes_max) };
+            self.buffer.reserve_exact(capacity - self.buffer.len());
+        }
+    }
+
+    fn decompress(&mut self, block: &[u8], start: usize) -> Result<usize, DecompressError> {
         let mut room = block.len();
         loop {
-            room = room.saturating_mul(GROWTH).max(self.buffer.len()).min(self.block_bytes_max);
-            self.buffer.resize(room, 0);
-            match decompress_into(block, &mut self.buffer) {
+            room = room.saturating_mul(GROWTH).max(self.buffer.len() - start).min(self.block_bytes_max);
+            self.reserve_up_to(start + room);
+            self.buffer.resize(start + room, 0);
+            match decompress_into(block, self.buffer.get_mut(start..).unwrap_or_default()) {
                 Err(DecompressError::OutputTooSmall { .. }) if room < self.block_bytes_max => {}
                 result => return result,
             }
@@ -127,7 +162,7 @@ impl<'a> Decoder<'a> {
 impl Read for Decoder<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.unread.is_empty() {
-            self.unread = 0..self.next_block()?;
+            self.unread = 0..self.next_block(0)?;
         }
         if self.unread.is_empty() {
             // A reader of the whole batch stops here, so a check must not accept what follows.
@@ -177,6 +212,8 @@ mod tests {
         let records = [vec![0; 100_000], noise(140_000), b"text ".repeat(20_000)].concat();
         for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB] {
             assert!(frames(&records, size).all(|frame| contents(decoder(&frame)).as_ref() == Some(&records)));
+            assert!(frames(&records, size).all(|frame| decompress(&frame, records.len()).unwrap() == records));
+            assert!(frames(&records, size).all(|frame| decompress(&frame, records.len() - 1).is_err()));
             assert_eq!(frames(&records, size).filter(|frame| Decoder::new(frame).is_some()).count(), 8);
         }
     }
@@ -192,7 +229,9 @@ mod tests {
                     frame
                 });
                 for bytes in cut.chain(flipped).chain([frame.repeat(2)]) {
-                    assert_eq!(contents(decoder(&bytes)), contents(FrameDecoder::new(&bytes[..])), "{bytes:x?}");
+                    let expected = contents(FrameDecoder::new(&bytes[..]));
+                    assert_eq!(contents(decoder(&bytes)), expected, "{bytes:x?}");
+                    assert_eq!(decompress(&bytes, 1 << 20).ok(), expected, "{bytes:x?}");
                 }
             }
         }
