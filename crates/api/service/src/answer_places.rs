@@ -26,6 +26,8 @@ pub(crate) enum Places {
     Assignments,
     /// Reads of logs, which have their places only while they run.
     Reads,
+    /// Requests without records, which also have their places only while they run.
+    Calls,
 }
 
 impl Places {
@@ -37,6 +39,7 @@ impl Places {
             Self::Entries => user.part("entries"),
             Self::Assignments => user.part("assignments"),
             Self::Reads => user.part("reads"),
+            Self::Calls => user.part("calls"),
         }
     }
 }

@@ -31,6 +31,7 @@ mod transactions;
 mod webhooks;
 
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -45,6 +46,7 @@ pub use self::classic_offsets::{GroupCommit, GroupFetch, GroupOffset, GroupOffse
 pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
 pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
+use crate::answer_places::Places;
 use crate::service::Service;
 use crate::{Budget, Waiting};
 
@@ -94,6 +96,12 @@ impl Client {
         // Large requests that never wait would otherwise all run before the thread reads its sockets again.
         tokio::task::yield_now().await;
         Ok(Some(permit))
+    }
+
+    /// Lets a request take turns with the user's other requests, so that thousands of them do not hold up other users.
+    /// The front must poll the result until it ends or is dropped, because those others wait for it.
+    pub async fn in_turn<T>(&self, request: Pin<&mut impl Future<Output = T>>) -> T {
+        self.0.in_turn(Places::Calls, request).await
     }
 
     /// Takes the memory of a decoded request that may wait for long.

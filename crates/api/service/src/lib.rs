@@ -68,6 +68,7 @@ pub mod topology;
 mod traces;
 pub mod transactions;
 mod trusted_headers;
+mod turns;
 mod waiting;
 pub mod webhooks;
 

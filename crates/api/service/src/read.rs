@@ -7,7 +7,6 @@
 mod lookup;
 mod records;
 mod stream;
-mod turns;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -25,6 +24,7 @@ use super::answers::{Answer, COPIED_BELOW_BYTES};
 use super::convert::{bytes_of, position_of, wait_of};
 use super::error::{ApiError, Result};
 use super::forward::{Leader, Target};
+use crate::answer_places::Places;
 use crate::traces::Delivered;
 
 /// The time limit for a leader's answer, in addition to the wait that a read requests.
@@ -96,7 +96,7 @@ impl Service {
             may_follow: request.may_follow,
         }));
         let result = tokio::select! {
-            result = self.read_in_turn(read) => result?,
+            result = self.in_turn(Places::Reads, read) => result?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
         self.fetched(result, request.form(), OffsetRange::new(from, Offset::MAX), bytes_max).await

@@ -1,5 +1,6 @@
 //! The calls of `highwater.v1`. Each is answered by one operation of the service.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -61,7 +62,7 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
         let _decoded = client.admit_decoded(bytes.len() * DECODED_GROWTH).await?;
         drop(permit);
         let answer = call(&client, bytes)?;
-        let answer = answer.await?;
+        let answer = client.in_turn(pin!(answer)).await?;
         // The service has counted the answer of a read.
         if path != methods::READ.path()
             && let Some(permit) = grpc.resources.reader_memory.admit_answer(client.holder(), &answer.pieces).await?

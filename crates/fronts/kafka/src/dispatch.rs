@@ -1,5 +1,6 @@
 //! Calls the module of a request's API.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -64,7 +65,7 @@ pub(super) async fn accept(
                 return Ok(Pending::Ready(Outcome::Close));
             };
             sessions.stalls.note_request(&call);
-            let body = answer(call, context, sessions).await?;
+            let body = context.client.in_turn(pin!(answer(call, context, sessions))).await?;
             drop(permit);
             if sessions.stalls.has_stopped_searching() {
                 return Ok(Pending::Ready(Outcome::Close));

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::Client;
 use super::lookups::{in_epoch, negative_offset};
+use crate::answer_places::Places;
 use crate::fetch::{
     FOLLOWER_CHECK_INTERVAL, FetchSession, FetchedPartition, Limits, Lookup, Nearby, Partitions, ReaderRack,
 };
@@ -137,7 +138,7 @@ impl Client {
             }
             let answer = Limits { bytes_max, view, nearby: nearby.as_ref() };
             let mut lookup = self.lookup(may_follow);
-            self.0.read_in_turn(pin!(partitions.read_due(answer, &mut *lookup))).await;
+            self.0.in_turn(Places::Reads, pin!(partitions.read_due(answer, &mut *lookup))).await;
             drop(lookup);
             // If a replica cannot be watched, the client's next request gets the reason.
             if partitions.has_enough(request.bytes_min.min(allowed)) || wait.is_zero() || !partitions.arm() {

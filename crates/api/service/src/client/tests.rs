@@ -72,6 +72,7 @@ const FOR_EVERYBODY: [&str; 32] = [
 /// The methods of [`Client`] that are about the request itself.
 const NO_OPERATIONS: [&str; 19] = [
     "admit_decoded",
+    "in_turn",
     "admit_waiting",
     "check_manager",
     "broadcast",

@@ -21,6 +21,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::{bytes_of_records, has_moved, resolve};
 use crate::Service;
+use crate::answer_places::Places;
 use crate::answers::{Answer, Answers, Requests};
 use crate::convert::{bytes_of, wait_of};
 use crate::error::{ApiError, Result};
@@ -242,7 +243,7 @@ impl ReadStream<'_> {
         let result = tokio::select! {
             biased;
             () = &mut self.shutdown => return Err(ApiError::shutting_down()),
-            result = self.service.read_in_turn(read) => result?,
+            result = self.service.in_turn(Places::Reads, read) => result?,
         };
         if result.batches.is_empty() && result.next_offset == reading.next {
             return Ok(None);

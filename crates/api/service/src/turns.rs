@@ -1,9 +1,9 @@
-//! Keeps the many large reads of one user from holding up other users.
+//! Keeps the many requests of one user from holding up other users.
 //!
-//! A read verifies the checksums of its batches on the thread of its request. Its answer is a slice of the log, so no
-//! budget of memory limits how many reads run before the thread looks at another connection.
+//! A read verifies the checksums of its batches on the thread of its request, and a list is built there. Neither holds
+//! much memory, so no budget of memory limits how many of them run before the thread looks at another connection.
 //!
-//! Invariant: a read has no place while it waits for records, for the disk or for the bucket.
+//! Invariant: a request has no place while it waits, such as for records, for the disk or for another node.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -17,14 +17,14 @@ use crate::{Budget, Service};
 const LONG_STEP: Duration = Duration::from_micros(100);
 
 impl Service {
-    /// Runs each step of a read with one of the user's places. A long step keeps its place until other tasks have run.
-    pub(crate) async fn read_in_turn<T>(&self, mut reading: Pin<&mut impl Future<Output = T>>) -> T {
-        let Some(user) = self.original_holder() else { return reading.await };
-        let places = self.budgets.share(Budget::FetchedAnswers, Some(&Places::Reads.holder(&user)));
+    /// Runs each step of some work with one of the user's places. A long step keeps its place until other tasks have run.
+    pub(crate) async fn in_turn<T>(&self, kind: Places, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+        let Some(user) = self.original_holder() else { return work.await };
+        let places = self.budgets.share(Budget::FetchedAnswers, Some(&kind.holder(&user)));
         loop {
             let place = places.acquire(1).await;
             let began = self.clock.instant();
-            let progress = poll_fn(|context| Poll::Ready(reading.as_mut().poll(context))).await;
+            let progress = poll_fn(|context| Poll::Ready(work.as_mut().poll(context))).await;
             let is_long = self.clock.instant() >= began + LONG_STEP;
             if is_long {
                 tokio::task::yield_now().await;
@@ -34,7 +34,7 @@ impl Service {
                 return found;
             }
             if is_long {
-                // The read may have woken its task during the pause.
+                // The work may have woken its task during the pause.
                 continue;
             }
             woken().await;
