@@ -55,8 +55,15 @@ def running(count: int = 1, settings: dict[str, object] | None = None) -> Iterat
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Nodes(Path(folder), count, settings or {})) as it:
         it.start()
         RUNNING.append(it)
-        yield it
-        RUNNING.remove(it)
+        try:
+            yield it
+        except Exception as error:
+            # The logs are deleted before pytest reports this failure.
+            for node in it.ids:
+                error.add_note(f"log of node {node}: {it.log(node)[-1500:]}")
+            raise
+        finally:
+            RUNNING.remove(it)
 
 
 @pytest.fixture(scope="session")
