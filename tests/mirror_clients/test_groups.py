@@ -11,8 +11,9 @@ import pytest
 from confluent_kafka import ShareConsumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
+from apache import java
 from mirror import Mirror
-from nodes import until
+from nodes import SECONDS_MAX, until
 from topics import Topics, results
 
 RESET = "share.auto.offset.reset"
@@ -165,8 +166,32 @@ def test_the_dry_run_lists_groups_old_formats_and_timestamps_ahead(kafka, mirror
     results(kafka.admin.delete_topics([old]))
 
 
-def test_a_share_group_without_a_position_is_named(kafka, mirror, name):
+def subscribe_without_working(kafka, mirror, name):
+    """Let a share group begin at the end of ten records, and then write two jobs for it."""
     copy(kafka, mirror)
     with contextlib.closing(ShareConsumer({"bootstrap.servers": kafka.address, "group.id": name})) as worker:
         worker.subscribe([name])
-        until("it is named", lambda: not worker.poll(0.2) and "has no position" in str(mirror.status()["omissions"]))
+        until("it is named", lambda: not worker.poll(0.2) and "where it began" in str(mirror.status()["omissions"]))
+    kafka.write(name, range(2))
+    mirror.reach(12)
+
+
+def test_a_share_group_without_a_position_prevents_a_promotion(kafka, mirror, name):
+    subscribe_without_working(kafka, mirror, name)
+    for options in ("--dry-run", ""):
+        assert f"--reset-offsets --topic {name}:0" in mirror.run("promote", options, fails=True)
+    tool = ["org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server", kafka.address]
+    reset = ["--group", name, "--reset-offsets", "--topic", f"{name}:0", "--to-latest", "--execute"]
+    assert java(kafka.folder, "reset.log", *tool, *reset).wait(3 * SECONDS_MAX) == 0
+    kafka.write(name, ["job"])
+    mirror.run("promote")
+    with working(mirror.copy, name, 1) as jobs:
+        assert jobs == [(12, 2)]
+
+
+def test_a_share_group_that_moves_without_a_position_misses_no_job(kafka, mirror, name):
+    subscribe_without_working(kafka, mirror, name)
+    with working(mirror.copy, name, 12) as jobs:
+        assert [offset for offset, _ in jobs] == list(range(12))
+        assert jobs[0] == (0, 2)
+    mirror.run("promote")

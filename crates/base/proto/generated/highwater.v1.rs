@@ -8064,6 +8064,9 @@ pub struct SetQueueRequest {
     /// Instead of changing settings, start the partition's queue of a share group again at this offset. Only between nodes.
     #[prost(int64, optional, tag = "7")]
     pub share_start_offset: ::core::option::Option<i64>,
+    /// A mirror has copied that offset, so its source may have delivered the records that follow it.
+    #[prost(bool, tag = "8")]
+    pub share_start_is_copied: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQueueResponse {

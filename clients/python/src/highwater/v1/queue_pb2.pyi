@@ -435,7 +435,7 @@ class QueueSettings(_message.Message):
     def __init__(self, lease_ms: _Optional[int] = ..., lease_total_ms_max: _Optional[int] = ..., attempts_max: _Optional[int] = ..., backoff: _Optional[_Union[QueueBackoff, _Mapping]] = ..., order: _Optional[_Union[QueueOrder, str]] = ..., in_flight_max: _Optional[int] = ..., worker_in_flight_max: _Optional[int] = ..., oldest_every: _Optional[int] = ..., look_ahead: _Optional[int] = ..., entries_max: _Optional[int] = ..., dead_max: _Optional[int] = ..., on_expiry: _Optional[_Union[OnExpiry, str]] = ..., breaker: _Optional[_Union[QueueBreaker, _Mapping]] = ...) -> None: ...
 
 class SetQueueRequest(_message.Message):
-    __slots__ = ("topic", "group", "settings", "from_end", "partition", "if_missing", "share_start_offset")
+    __slots__ = ("topic", "group", "settings", "from_end", "partition", "if_missing", "share_start_offset", "share_start_is_copied")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -443,6 +443,7 @@ class SetQueueRequest(_message.Message):
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     IF_MISSING_FIELD_NUMBER: _ClassVar[int]
     SHARE_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    SHARE_START_IS_COPIED_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     settings: QueueSettings
@@ -450,7 +451,8 @@ class SetQueueRequest(_message.Message):
     partition: int
     if_missing: bool
     share_start_offset: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., from_end: bool = ..., partition: _Optional[int] = ..., if_missing: bool = ..., share_start_offset: _Optional[int] = ...) -> None: ...
+    share_start_is_copied: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., from_end: bool = ..., partition: _Optional[int] = ..., if_missing: bool = ..., share_start_offset: _Optional[int] = ..., share_start_is_copied: bool = ...) -> None: ...
 
 class SetQueueResponse(_message.Message):
     __slots__ = ("settings", "is_new")

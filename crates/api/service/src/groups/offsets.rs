@@ -62,7 +62,7 @@ impl Service {
         // The partitions may be on a third node.
         let service = self.clone().into_entry_node();
         let group = CoordinatedGroup { service: &service, handle, id: group.clone() };
-        group.restart_share(starts).await?.into_values().collect::<Result<()>>()?;
+        group.restart_share(starts, true).await?.into_values().collect::<Result<()>>()?;
         Ok(v1::CommitOffsetsResponse::default())
     }
 

@@ -7,6 +7,7 @@ mod positions;
 mod promotion;
 mod rehearsal;
 mod topics;
+mod unknown_starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use self::positions::Positions;
 pub(super) use self::promotion::open_topics;
 use super::groups::{Found, Promoted};
 use super::held::copy_ends;
-use super::survey::{KnownSettings, Survey};
+use super::survey::{KnownSettings, Survey, omission};
 use super::uptime::Uptime;
 use super::{Bound, SourceError, SourceResult};
 use crate::{Service, locked};
@@ -104,8 +105,8 @@ struct Follower {
     positions: Positions,
     /// The settings of groups that are left out; `None` until the others are copied.
     omitted_settings: Option<Vec<v1::MirrorOmission>>,
-    /// The members that read the topics of a promotion at the source.
-    readers: Option<String>,
+    /// What the groups of the source hold up a promotion with: their members, or a position that is unknown.
+    group_obstacle: Option<String>,
     /// The ends at the source in the last round of a promotion, and since when it has had them.
     quiet: Option<(Ends, Uptime)>,
 }
@@ -212,7 +213,7 @@ impl Follower {
     ) -> SourceResult<()> {
         let began = Uptime::now(&service.clock);
         let groups = survey.read_groups(service, self.positions.followed(), promoted).await;
-        self.readers = promoted.and_then(|topics| survey.readers(&groups, topics));
+        self.group_obstacle = promoted.and_then(|topics| survey.readers(&groups, topics));
         let has_new = groups.iter().flatten().any(|found| !self.positions.knows(&found.group.name));
         let mut settings = Ok(());
         if is_slow || has_new || self.omitted_settings.is_none() {
@@ -220,11 +221,19 @@ impl Follower {
             settings = self.follow_group_settings(service, survey, &groups).await;
         }
         let ends = copy_ends(status);
+        let topics = promoted.cloned().unwrap_or_else(|| names_of(survey, Stage::copies));
+        let unknown = unknown_starts::find(service, survey, &groups, &ends, &topics).await;
+        for start in unknown.iter().flatten() {
+            self.group_obstacle.get_or_insert_with(|| start.obstacle());
+            self.report.omissions.push(omission("group", &start.group, &start.reason));
+        }
         let positions = self.positions.follow(service, survey, groups, &ends, began, promoted.is_some()).await;
         (self.report.groups, self.report.split_groups) = self.positions.groups(Uptime::now(&service.clock));
         self.report.omissions.extend(self.omitted_settings.iter().flatten().cloned());
         self.report.omissions.extend(self.positions.omissions());
-        positions.and(settings)
+        positions.and(settings)?;
+        unknown?;
+        Ok(())
     }
 
     async fn follow_group_settings(

@@ -141,20 +141,13 @@ impl Service {
         refused.into_iter().find_map(|it| it.error).map_or(Ok(true), |error| Err(ApiError::invalid(error.message)))
     }
 
-    /// Returns whether a mirror, and no operator, decides where the queue of a share group starts.
-    pub(crate) fn follows_source(&self, topic: TopicId, group: &str) -> bool {
-        let image = self.router.image();
-        let Some(copy) = image.topic_by_id(topic).and_then(|topic| topic.as_copy()) else { return false };
-        image.mirror(&copy.mirror).is_some_and(|mirror| mirror.groups.contains_key(group))
-            && !copy.kept_queues.iter().any(|name| name == group)
-    }
-
     /// Notes whether the queue of a mirrored share group stays as an operator sets it. Does nothing for other queues.
     pub(crate) async fn keep_from_mirror(&self, topic: TopicId, group: &str, is_kept: bool) -> Result<()> {
         let image = self.router.image();
         let Some(copy) = image.topic_by_id(topic).and_then(|topic| topic.as_copy()) else { return Ok(()) };
         let was_kept = copy.kept_queues.iter().any(|name| name == group);
-        if was_kept == is_kept || (is_kept && !self.follows_source(topic, group)) {
+        let is_mirrored = image.mirror(&copy.mirror).is_some_and(|mirror| mirror.groups.contains_key(group));
+        if was_kept == is_kept || (is_kept && !is_mirrored) {
             return Ok(());
         }
         let command = MirrorCommand::KeepQueue { topic, group: group.to_owned(), is_kept };

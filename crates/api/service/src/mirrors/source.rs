@@ -203,6 +203,8 @@ pub struct Position {
     pub unfinished: Option<u64>,
     /// For a share group: the partition, with the epoch under which its state is stored.
     pub state: Option<Place>,
+    /// True if the source has not stored where a share group has begun. The offset is then zero, so that no job is missed.
+    pub is_unknown: bool,
 }
 
 fn moved(what: &str) -> SourceError {

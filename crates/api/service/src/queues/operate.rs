@@ -178,6 +178,7 @@ impl Service {
             partition,
             if_missing: true,
             share_start_offset: None,
+            share_start_is_copied: false,
         };
         self.set_in_partitions(&request).await?;
         Ok(config)

@@ -11,17 +11,26 @@ use crate::{ApiError, Result, Service};
 
 impl Service {
     /// Drops the state of a queue in one partition, or creates the queue there, so that it begins at `start`.
-    pub(crate) async fn restart_queue(&self, topic: &str, partition: u32, group: &GroupId, start: i64) -> Result<()> {
+    /// `is_copied` is true for an offset from a mirror.
+    pub(crate) async fn restart_queue(
+        &self,
+        topic: &str,
+        partition: u32,
+        group: &GroupId,
+        start: i64,
+        is_copied: bool,
+    ) -> Result<()> {
         self.require(FeatureLevel::TEN, "a share group")?;
         let request = v1::SetQueueRequest {
             topic: topic.to_owned(),
             group: group.to_string(),
             partition: Some(partition),
             share_start_offset: Some(start),
+            share_start_is_copied: is_copied,
             ..v1::SetQueueRequest::default()
         };
         let restart = |led: LedPartition| async move {
-            self.restart_in(&led, topic, group, start).await.map(|()| v1::SetQueueResponse::default())
+            self.restart_in(&led, topic, group, start, is_copied).await.map(|()| v1::SetQueueResponse::default())
         };
         self.at_partition(topic, partition, methods::SET_QUEUE, &request, restart).await.map(drop)
     }
@@ -36,11 +45,19 @@ impl Service {
         else {
             return Err(ApiError::invalid("share_start_offset is only for nodes; use kafka-share-groups.sh"));
         };
-        self.restart_queue(&request.topic, partition, &GroupId::new(&request.group)?, start).await?;
+        let group = GroupId::new(&request.group)?;
+        self.restart_queue(&request.topic, partition, &group, start, request.share_start_is_copied).await?;
         Ok(v1::SetQueueResponse::default())
     }
 
-    async fn restart_in(&self, led: &LedPartition, topic: &str, group: &GroupId, start: i64) -> Result<()> {
+    async fn restart_in(
+        &self,
+        led: &LedPartition,
+        topic: &str,
+        group: &GroupId,
+        start: i64,
+        is_copied: bool,
+    ) -> Result<()> {
         let queues = led.handle.queues();
         // A new leader may not know the end of its log yet.
         queues.confirm_leader().await?;
@@ -53,7 +70,7 @@ impl Service {
         };
         let topic = self.router.topic(&TopicName::new(topic)?)?;
         // A source does not store which records its workers have, so it may have delivered any that are here.
-        let delivered_below = self.follows_source(topic.id, group.as_str()).then_some(marks.committed);
+        let delivered_below = is_copied.then_some(marks.committed);
         if queues.config(group).is_none() {
             let settings = self.router.image().group_config(group.as_str());
             // The first partition may be on a third node.

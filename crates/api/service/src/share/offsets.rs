@@ -50,11 +50,17 @@ impl CoordinatedGroup<'_> {
     }
 
     /// Lets a share group without members start again at these offsets. Creates the group if it is missing.
-    pub(crate) async fn restart_share(&self, starts: BTreeMap<TopicPartition, i64>) -> Result<Results<()>> {
+    /// `is_copied` is true for offsets from a mirror.
+    pub(crate) async fn restart_share(
+        &self,
+        starts: BTreeMap<TopicPartition, i64>,
+        is_copied: bool,
+    ) -> Result<Results<()>> {
         let topics: BTreeSet<TopicId> = starts.keys().map(|at| at.topic).collect();
         self.ask_share(Request::AddTopics(topics.into_iter().collect())).await?;
         let restart = |at: TopicPartition, start| async move {
-            self.service.restart_queue(self.topic(at.topic)?.name.as_str(), at.partition.get(), &self.id, start).await
+            let topic = self.topic(at.topic)?;
+            self.service.restart_queue(topic.name.as_str(), at.partition.get(), &self.id, start, is_copied).await
         };
         let calls = stream::iter(starts).map(|(at, start)| async move { (at, restart(at, start).await) });
         Ok(calls.buffered(CALLS_MAX).collect().await)
@@ -66,7 +72,7 @@ impl CoordinatedGroup<'_> {
         for topic in topics {
             self.service.keep_from_mirror(topic, self.id.as_str(), true).await?;
         }
-        self.restart_share(starts).await
+        self.restart_share(starts, false).await
     }
 
     /// Deletes the queues of a share group without members in one topic.

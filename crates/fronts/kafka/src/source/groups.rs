@@ -228,15 +228,17 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
         if topic.len() > NAME_BYTES_MAX {
             return Ok(Ok(None));
         }
-        let position = |(partition, offset)| Position {
+        let has_state = offset.is_some() && epoch >= 0;
+        let position = |partition| Position {
             topic: topic.to_owned(),
             partition,
-            offset,
+            offset: offset.unwrap_or(Offset::ZERO),
             metadata: String::new(),
-            unfinished,
-            state: (epoch >= 0).then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
+            unfinished: offset.and(unfinished),
+            state: has_state.then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
+            is_unknown: offset.is_none(),
         };
-        Ok(result.map(|()| partition.zip(offset).map(position)))
+        Ok(result.map(|()| partition.map(position)))
     };
     read_one(body, |body| {
         let _name = body.text()?;
@@ -269,6 +271,7 @@ fn read_positions(body: &mut Reader) -> Result<SourceResult<Vec<Position>>, Malf
                     metadata: metadata.unwrap_or_default(),
                     unfinished: None,
                     state: None,
+                    is_unknown: false,
                 });
             }
         }

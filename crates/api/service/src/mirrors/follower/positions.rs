@@ -24,8 +24,6 @@ const RECHECK_MS: u64 = 10_000;
 const SPLIT_MS: u64 = 30_000;
 /// For how long a commit at the source holds up a promotion. Clients commit every five seconds by default.
 const READING_MS: u64 = 6_000;
-const NO_POSITION: &str = "the source has no position for a partition in which it has acknowledged nothing, so it \
-    begins there as share.auto.offset.reset says; to miss no job, let it finish all records at the source";
 
 #[derive(Default)]
 pub(super) struct Positions(BTreeMap<String, Group>);
@@ -39,8 +37,6 @@ struct Group {
     has_moved: bool,
     /// How many finished records a share group would get again.
     repeats: u64,
-    /// True for a share group that may have jobs in a partition for which the source tells no position.
-    lacks_positions: bool,
     /// When its position at the source last changed although it had members here.
     split_at: Option<Uptime>,
     /// When its position in each topic last changed at the source.
@@ -64,13 +60,6 @@ fn follows_again(last: Option<Seen>, source: u64, target: u64, ours: u64) -> boo
     let is_written = last.is_some_and(|last| last.written == Some(ours));
     let has_returned = target > ours && last.is_some_and(|last| last.source != source);
     ours == target || is_written || has_returned
-}
-
-fn lacks_positions(found: &Found, ends: &CopyEnds) -> bool {
-    let known: BTreeSet<_> = found.positions.iter().map(Position::key).collect();
-    let topics: BTreeSet<_> = found.positions.iter().map(|it| &it.topic).collect();
-    let is_lacking = |at: &Partition| topics.contains(&at.0) && !known.contains(at);
-    known.is_empty() || ends.iter().any(|(at, end)| *end > Some(0) && is_lacking(at))
 }
 
 impl Positions {
@@ -109,7 +98,6 @@ impl Positions {
                 }
             };
             let group = self.0.entry(found.group.name.clone()).or_default();
-            group.lacks_positions = found.group.is_share && !survey.mirror.is_standby && lacks_positions(&found, ends);
             let is_whole = found.positions.extract_if(.., |it| skipped.contains_key(&it.topic)).count() == 0
                 && !group.topics().any(|topic| skipped.contains_key(topic));
             found.positions.retain(|it| ends.contains_key(&it.key()) && is_copied(service, survey, &it.topic));
@@ -131,18 +119,16 @@ impl Positions {
         self.0.iter().find(|(_, group)| reads(group)).map(|(name, _)| name)
     }
 
-    /// Lists the share groups that would repeat or miss work if they moved now.
+    /// Lists the share groups that would repeat work if they moved now.
     pub(super) fn omissions(&self) -> impl Iterator<Item = v1::MirrorOmission> {
-        let lacking = self.0.iter().filter(|(_, group)| group.lacks_positions && !group.has_moved);
-        let repeating = self.0.iter().filter(|(_, group)| group.repeats > 0 && !group.has_moved).map(|(name, group)| {
+        self.0.iter().filter(|(_, group)| group.repeats > 0 && !group.has_moved).map(|(name, group)| {
             let reason = format!(
                 "it gets up to {} again, because they lie behind an unfinished one, or the login lacks ClusterAction; to \
                  avoid that, let it finish all records at the source",
                 count(group.repeats, "finished record")
             );
             omission("group", name, reason)
-        });
-        repeating.chain(lacking.map(|(name, _)| omission("group", name, NO_POSITION)))
+        })
     }
 
     /// Returns the state of each group, and the groups that read on both sides.

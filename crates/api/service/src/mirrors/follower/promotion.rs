@@ -51,7 +51,7 @@ impl Follower {
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
             (Err(error), ..) => Some(format!("the end of a failure: {error}; {}", findings::advice(error.kind))),
             _ if gap.is_some() => gap,
-            _ if self.readers.is_some() => self.readers.clone(),
+            _ if self.group_obstacle.is_some() => self.group_obstacle.clone(),
             _ if reader.is_some() => reader.map(|group| still_reading(group)),
             (Ok(()), _, Some(since)) if !has_grown => {
                 unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))

@@ -8,9 +8,10 @@ use highwater_metadata::mirror::{DELETED_AT_SOURCE, Stage};
 
 use super::positions::uncopied;
 use super::promotion::{BUSY_QUEUES, left_out, still_reading, unfinished};
-use super::{Ends, names_of, read_ends};
+use super::{Ends, names_of, read_ends, unknown_starts};
 use crate::mirrors::commands::refusal;
 use crate::mirrors::groups::{Found, Promoted};
+use crate::mirrors::held::copy_ends;
 use crate::mirrors::standby::{self, KnownQueues};
 use crate::mirrors::survey::{KnownSettings, Survey};
 use crate::mirrors::{SourceError, SourceResult, findings};
@@ -34,8 +35,8 @@ fn refused(mirror: &str, reason: &str) -> ApiError {
 }
 
 impl Service {
-    /// Refuses a promotion while its topics have readers at the source. `image` is the metadata once it has begun. The
-    /// promotion itself waits for a source that cannot be read.
+    /// Refuses a promotion while its topics have readers at the source, or readers without a position. `image` is the
+    /// metadata once it has begun. The promotion itself waits for a source that cannot be read.
     pub(in crate::mirrors) async fn check_readers(&self, image: &MetadataImage, name: &str) -> Result<()> {
         let look = async {
             let mirror = image.mirror(name)?;
@@ -44,7 +45,7 @@ impl Service {
             let survey = Survey { link: &link, mirror, image, layout: &layout, address: &address };
             let promoted = names_of(&survey, |stage| stage == Stage::Promoting);
             let groups = survey.read_groups(self, BTreeSet::new(), Some(&promoted)).await;
-            Some(check_no_readers(&survey, &groups, &promoted))
+            Some(self.check_groups(&survey, &groups, &promoted).await)
         };
         tokio::time::timeout(LOOK_TIMEOUT, look).await.ok().flatten().unwrap_or(Ok(()))
     }
@@ -103,7 +104,7 @@ impl Service {
     async fn source_activity(&self, survey: &Survey<'_>, promoted: &Promoted) -> Result<Activity> {
         let ends = read_ends(survey, promoted).await;
         let groups = Box::pin(survey.read_groups(self, BTreeSet::new(), Some(promoted))).await;
-        check_no_readers(survey, &groups, promoted)?;
+        Box::pin(self.check_groups(survey, &groups, promoted)).await?;
         let failed =
             |error: SourceError| refused(&survey.mirror.name, &format!("{error}; {}", findings::advice(error.kind)));
         let mut groups = groups.into_iter().collect::<SourceResult<Vec<_>>>().map_err(failed)?;
@@ -116,12 +117,25 @@ impl Service {
         };
         Ok(Activity { ends, groups, queues })
     }
-}
 
-fn check_no_readers(survey: &Survey<'_>, groups: &[SourceResult<Found>], promoted: &Promoted) -> Result<()> {
-    match survey.readers(groups, promoted) {
-        Some(readers) => Err(refused(&survey.mirror.name, &format!("there are {readers}"))),
-        None => Ok(()),
+    async fn check_groups(
+        &self,
+        survey: &Survey<'_>,
+        groups: &[SourceResult<Found>],
+        promoted: &Promoted,
+    ) -> Result<()> {
+        let name = &survey.mirror.name;
+        if let Some(readers) = survey.readers(groups, promoted) {
+            return Err(refused(name, &format!("there are {readers}")));
+        }
+        if !groups.iter().flatten().flat_map(|found| &found.positions).any(|it| it.is_unknown) {
+            return Ok(());
+        }
+        let ends = copy_ends(&self.mirror_status(name).await?);
+        match unknown_starts::find(self, survey, groups, &ends, promoted).await?.first() {
+            Some(start) => Err(refused(name, &format!("it needs {}", start.obstacle()))),
+            None => Ok(()),
+        }
     }
 }
 

@@ -309,6 +309,7 @@ impl Broker for Connection {
             offset: if group.is_share { Offset::ZERO } else { log.position },
             metadata: String::new(),
             unfinished: None,
+            is_unknown: false,
             state: group.is_share.then(|| Place { topic: TOPIC.to_owned(), id: None, partition, epoch: 0 }),
         };
         self.answer(|state| match self.coordinates(state) {
