@@ -5,6 +5,9 @@
 #
 # Builders without BuildKit build all stages before the requested one, so the stages that need a registry come last.
 
+# The image with the compiler. Name another one to use a mirror of the registry.
+ARG RUST_IMAGE=rust:1.95-slim-bookworm
+
 # The common part of both images: everything except the binary.
 FROM scratch AS base
 LABEL org.opencontainers.image.title="highwater" \
@@ -27,14 +30,32 @@ CMD ["server", "--config", "/etc/highwater/node.toml"]
 FROM base AS host-binary
 COPY deploy/binary /
 
-# The image with a binary that is built here.
-FROM rust:1.95-slim-bookworm AS build
+# The workspace without its code. Cargo refuses a manifest whose targets are missing, so each gets an empty program.
+FROM $RUST_IMAGE AS manifests
 WORKDIR /src
 COPY . .
-RUN triple="$(rustc -vV | sed -n 's/^host: //p')" \
-    && cargo build --locked --profile dist --bin highwater --target "$triple" --config deploy/static.toml \
-    && strip -o /highwater "target/$triple/dist/highwater"
+RUN mkdir /manifests \
+    && cp --parents -t /manifests Cargo.toml Cargo.lock .cargo/config.toml deploy/static.toml \
+    && find crates tests -regextype egrep -regex '.*/(Cargo\.toml|(lib|main|build|benches/.*|examples/.*)\.rs)' \
+    -exec cp --parents -t /manifests {} + \
+    && echo 'pub fn main() {}' | tee $(find /manifests -name '*.rs')
 
+FROM $RUST_IMAGE AS build
+# Cargo's profile: `dist` runs fastest, and `release`, which `docker compose up` chooses, builds sooner.
+ARG HIGHWATER_BUILD_PROFILE=dist
+WORKDIR /src
+# The dependencies have a layer of their own, which a change of the code leaves valid. A cache mount would need BuildKit.
+COPY --from=manifests /manifests .
+RUN cargo build --locked --profile "$HIGHWATER_BUILD_PROFILE" --bin highwater \
+    --target "$(rustc --print host-tuple)" --config deploy/static.toml
+COPY . .
+# Cargo compares times of modification, and the sources are older than the empty crates that it has just built.
+RUN find crates -name '*.rs' -exec touch {} + \
+    && cargo build --locked --profile "$HIGHWATER_BUILD_PROFILE" --bin highwater \
+    --target "$(rustc --print host-tuple)" --config deploy/static.toml \
+    && strip -o /highwater "target/$(rustc --print host-tuple)"/*/highwater
+
+# The image with the binary that was built above.
 FROM base AS release
 COPY --from=build /highwater /usr/bin/highwater
 # For webhooks and identity providers with HTTPS.

@@ -9,6 +9,8 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+    args:
+      HIGHWATER_BUILD_PROFILE: ${HIGHWATER_BUILD_PROFILE:-dist}
   network_mode: host
   restart: unless-stopped
   stop_grace_period: 40s

@@ -29,6 +29,8 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args:
+        HIGHWATER_BUILD_PROFILE: ${HIGHWATER_BUILD_PROFILE:-release}
     command:
       - cert
       - create

@@ -1,6 +1,7 @@
 # Three nodes of Highwater on one machine: run `docker-compose up -d` in this directory.
 #
 # The image is built if it does not exist; without access to a registry, run ./image first, see README.md.
+# If Redis or RabbitMQ runs on this machine, use ../compose.yaml, which leaves their ports alone.
 #
 # Every node has two addresses for gRPC and Kafka: one for containers in the network of this file (node-1:7400), one
 # for programs on this machine (127.0.0.1:7400). A client is told the addresses of the kind that it used itself.
@@ -10,6 +11,8 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+    args:
+      HIGHWATER_BUILD_PROFILE: ${HIGHWATER_BUILD_PROFILE:-release}
   restart: unless-stopped
   # Longer than node.shutdown_grace, the time for finishing requests and handing over leadership.
   stop_grace_period: 40s
