@@ -49,7 +49,7 @@ def test_a_user_logs_in_with_the_password_or_a_token(tmp_path: Path, monkeypatch
 
 
 def test_a_connection_can_be_encrypted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both sides show a certificate, the client one from Windows."""
+    """Both sides show a certificate, the client one from Windows. With the wrong CA, a worker ends."""
     subprocess.run([BINARY, "cert", "create", "localhost", "--dir", str(tmp_path)], check=True, capture_output=True)
     files = {"certificate": "localhost.crt", "key": "localhost.key", "authority": "authority.crt"}
     for setting, name in {**files, "client_authority": "client-authority.crt"}.items():
@@ -61,6 +61,11 @@ def test_a_connection_can_be_encrypted(tmp_path: Path, monkeypatch: pytest.Monke
             file.write_text(file.read_text(), "utf-16", newline="\r\n")
         with highwater.Client(node.address, ca=ca, certificate=certificate, certificate_key=key) as client:
             assert client.create_topic("orders")
+        with (
+            highwater.Client(node.address, ca=tmp_path / "client-authority.crt") as client,
+            pytest.raises(highwater.HighwaterError, match="is not trusted"),
+        ):
+            client.worker("orders", "billing").run(print)
     finally:
         node.kill()
 

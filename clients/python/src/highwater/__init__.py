@@ -2,8 +2,22 @@
 
 from highwater._client import AsyncClient
 from highwater._errors import HighwaterError
+from highwater._jobs import Job, JobError, JobTimeoutError, Result
 from highwater._record import Position, Record
 from highwater._sync import Client, Worker
 from highwater._worker import AsyncWorker, Message
 
-__all__ = ["AsyncClient", "AsyncWorker", "Client", "HighwaterError", "Message", "Position", "Record", "Worker"]
+__all__ = [
+    "AsyncClient",
+    "AsyncWorker",
+    "Client",
+    "HighwaterError",
+    "Job",
+    "JobError",
+    "JobTimeoutError",
+    "Message",
+    "Position",
+    "Record",
+    "Result",
+    "Worker",
+]

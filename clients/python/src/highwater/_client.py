@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
+import time
 from collections.abc import AsyncGenerator, Mapping
 
 from highwater._access import Access, Login
 from highwater._connection import Connection
 from highwater._errors import HighwaterError
-from highwater._record import Data, Headers, Position, Record, Value, to_wire
-from highwater._subscription import consume, read
+from highwater._jobs import Job, JobError, JobTimeoutError, Result, wait_for_result
+from highwater._reader import Start, read, replay
+from highwater._record import Data, Headers, Position, Record, Value, header_pairs, to_wire
+from highwater._subscription import consume
 from highwater._worker import AsyncWorker
 from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
 
 _RECORD_BYTES_MAX = 17 << 20  # no topic allows more
+_QUEUE_HEADER = "highwater-queue"
 
 
 class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
@@ -44,6 +49,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     ) -> None:
         login = Login(user, password, token, token_file)
         self._connection = Connection(servers, Access(login, ca, certificate, certificate_key))
+        self._known_queues: set[tuple[str, str]] = set()
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
@@ -122,6 +128,114 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         if group is None:
             return read(self._connection, topics, from_start=bool(from_start))
         return consume(self._connection, group, topics, from_start=from_start is not False)
+
+    def replay(
+        self, topic: str, start: Start = None, *, partition: int | None = None, follow: bool = False
+    ) -> AsyncGenerator[Record, None]:
+        """Return the records from `start` to the present end, or with `follow=True` also those that arrive later.
+
+        `start` is an offset, a record's `position`, a `datetime` (local time if it has no zone), or None for the oldest
+        record. A position selects its own partition, and an offset needs `partition` if the topic has several.
+
+        If records are deleted before they are read, the error has the code `OFFSET_OUT_OF_RANGE`. No group is affected.
+        """
+        return replay(self._connection, topic, start, partition, follow=follow)
+
+    async def set_queue(
+        self,
+        topic: str,
+        group: str,
+        *,
+        lease: float | None = None,
+        max_attempts: int | None = None,
+        backoff: float | None = None,
+    ) -> None:
+        """Create a queue group, or change the settings that are given. `highwater queue set` has more settings.
+
+        `lease` is in seconds, and `backoff` is a fixed number of seconds between the attempts at a message.
+        """
+        settings = queue_pb2.QueueSettings(attempts_max=max_attempts)
+        if lease is not None:
+            settings.lease_ms = round(lease * 1_000)
+        if backoff == 0:
+            settings.backoff.none.SetInParent()
+        elif backoff is not None:
+            settings.backoff.fixed.pause_ms = round(backoff * 1_000)
+        request = queue_pb2.SetQueueRequest(topic=topic, group=group, settings=settings)
+        await self._connection.call(queue_pb2.SetQueueResponse, request)
+
+    async def submit(
+        self,
+        topic: str,
+        group: str,
+        value: Value | None,
+        key: Data | None = None,
+        *,
+        headers: Headers | None = None,
+        timeout: float = 30,
+        may_repeat: bool = True,
+    ) -> Job:
+        """Publish a job for one queue group, and return its address for `result`. The arguments are as for `publish`.
+
+        The group is created if it is missing. The topic's other queue groups skip the job.
+        """
+        deadline = time.monotonic() + timeout
+        await self._ensure_queue(topic, group, timeout)
+        # Headers that were copied from another job name that job's queue.
+        pairs = [pair for pair in header_pairs(headers) if pair[0] != _QUEUE_HEADER]
+        pairs.append((_QUEUE_HEADER, f"{topic}/{group}"))
+        left = deadline - time.monotonic()
+        position = await self.publish(topic, value, key, headers=pairs, timeout=left, may_repeat=may_repeat)
+        return Job(topic, group, position.partition, position.offset)
+
+    async def _ensure_queue(self, topic: str, group: str, seconds: float) -> None:
+        if (topic, group) in self._known_queues:
+            return
+        request = queue_pb2.SetQueueRequest(topic=topic, group=group, if_missing=True)
+        try:
+            await self._connection.call(queue_pb2.SetQueueResponse, request, seconds=seconds)
+        except HighwaterError as error:
+            # For a sender that may only write, the first worker creates the group.
+            if error.code != "PERMISSION_DENIED":
+                raise
+        self._known_queues.add((topic, group))
+
+    async def result(self, job: Job, *, timeout: float = 30) -> Result:
+        """Wait until a worker has acked a job, and return its result. With `timeout=0`, ask only once.
+
+        Raises `JobError` if the job has ended in another way, for example as a dead letter. Raises `JobTimeoutError`
+        after `timeout` seconds; the job then stays in its queue, and the call can be repeated.
+        """
+        return await wait_for_result(self._connection, job, time.monotonic() + timeout)
+
+    async def request(
+        self,
+        topic: str,
+        group: str,
+        value: Value | None,
+        key: Data | None = None,
+        *,
+        headers: Headers | None = None,
+        timeout: float = 30,
+    ) -> Result:
+        """Submit a job, and wait for its result as `result` does. A worker replies with `message.ack(reply)`.
+
+        Unless it has the header `ttl`, the request expires with the timeout, so that no worker begins it later.
+        """
+        if not 0 < timeout < math.inf:
+            message = f"the timeout of a request must be a finite number of seconds above 0, not {timeout}"
+            raise ValueError(message)
+        deadline = time.monotonic() + timeout
+        pairs = header_pairs(headers)
+        if all(name != "ttl" for name, _ in pairs):
+            pairs.append(("ttl", math.ceil(timeout * 1_000)))
+        job = await self.submit(topic, group, value, key, headers=pairs, timeout=timeout)
+        try:
+            return await wait_for_result(self._connection, job, deadline)
+        except JobError as error:
+            if error.state == "expired":
+                raise JobTimeoutError(job) from error
+            raise
 
     def worker(
         self, topic: str, group: str, *, name: str = "", concurrency: int = 1, drain: float = 30, signals: bool = True

@@ -35,6 +35,7 @@ _OPTIONS = (
     ("grpc.max_reconnect_backoff_ms", 1_000),
 )
 _ATTEMPT_SECONDS = 10.0  # how long one node may take for an answer before another is asked
+WAIT_SECONDS = 5  # how long a request may ask a node to wait, which has to fit into an attempt
 _ATTEMPT_SECONDS_MIN = 0.25  # a repetition with less time would time out, and leave the outcome unknown
 
 A = TypeVar("A", bound=Message)
@@ -46,7 +47,10 @@ _METHODS: dict[type[Message], str] = {
     admin_pb2.DescribeTopicResponse: "/highwater.v1.AdminService/DescribeTopic",
     group_pb2.SessionResponse: "/highwater.v1.GroupService/Session",
     produce_pb2.ProduceResponse: "/highwater.v1.ProduceService/Produce",
+    queue_pb2.DescribeMessageResponse: "/highwater.v1.QueueService/DescribeMessage",
+    queue_pb2.SetQueueResponse: "/highwater.v1.QueueService/SetQueue",
     queue_pb2.WorkResponse: "/highwater.v1.QueueService/Work",
+    read_pb2.LookupOffsetsResponse: "/highwater.v1.ReadService/LookupOffsets",
     read_pb2.ReadResponse: "/highwater.v1.ReadService/Read",
 }
 
@@ -79,6 +83,8 @@ class Connection:
         self._access = access
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._is_failing = False
+        self._has_connected = False
+        self._untrusted: set[str] = set()
 
     async def close(self) -> None:
         """Close all connections."""
@@ -107,7 +113,7 @@ class Connection:
             except grpc.aio.AioRpcError as failure:
                 error = self._failed(server, failure)
             else:
-                self._is_failing = False
+                self._answered()
                 return answer
             # A later refusal does not undo what an earlier attempt may have done.
             error.may_be_done = may_be_done = may_be_done or error.may_be_done
@@ -131,7 +137,8 @@ class Connection:
             sender = asyncio.create_task(_send(call, requests()))
             try:
                 async for answer in call:
-                    self._is_failing, pauses = False, _pauses()
+                    self._answered()
+                    pauses = _pauses()
                     yield answer
             except grpc.aio.AioRpcError as failure:
                 error = self._failed(server, failure)
@@ -143,8 +150,18 @@ class Connection:
             yield None
             await asyncio.sleep(next(pauses))
 
+    def _answered(self) -> None:
+        self._is_failing = False
+        self._has_connected = True
+
     def _failed(self, server: str, failure: grpc.aio.AioRpcError) -> HighwaterError:
         error = HighwaterError.of_call(server, failure)
+        # A client that has never trusted any node has the wrong CA. Later, a certificate may be about to be renewed.
+        if "CERTIFICATE_VERIFY_FAILED" in str(error) and not self._has_connected:
+            self._untrusted.add(server)
+            if self._untrusted.issuperset(self._servers):
+                message = f"the certificate of {server} is not trusted: check ca or HIGHWATER_CA ({failure.details()})"
+                return HighwaterError(message, error.code)
         if error.retryable:
             if not self._is_failing:
                 log.warning("%s; trying again", error)

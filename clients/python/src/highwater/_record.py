@@ -96,9 +96,14 @@ def _header(name: str, value: HeaderValue) -> common_pb2.Header:
     return common_pb2.Header(name=name, value=_bytes(json.dumps(value) if isinstance(value, int | float) else value))
 
 
+def header_pairs(headers: Headers | None) -> list[tuple[str, HeaderValue]]:
+    """Return the headers as a new list."""
+    return list(headers.items() if isinstance(headers, Mapping) else headers or ())
+
+
 def to_wire(value: Value | None, key: Data | None, headers: Headers | None) -> common_pb2.Record:
     """Return a record to send. It carries the current trace, unless the caller names one."""
-    pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
+    pairs = header_pairs(headers)
     content, media_type = (None, "") if value is None else encode(value)
     if media_type and all(name.lower() != "content-type" for name, _ in pairs):
         pairs.append(("content-type", media_type))

@@ -1,4 +1,4 @@
-"""Reading topics: without a group, or as a member of a consumer group."""
+"""Reading topics as a member of a consumer group."""
 
 from __future__ import annotations
 
@@ -11,70 +11,17 @@ from typing import Any
 
 from highwater._connection import Connection, log
 from highwater._errors import HighwaterError
-from highwater._record import Record, from_wire
-from highwater.v1 import admin_pb2, group_pb2, read_pb2
+from highwater._reader import records_of
+from highwater._record import Record
+from highwater.v1 import admin_pb2, group_pb2
 
-# Without a group: how long one request waits for records, and how often a reader looks for another partition.
-_WAIT_MS = 5_000
-_PARTITION_SECONDS = 30
-_START = read_pb2.Position(start=read_pb2.Position.Start())
-_END = read_pb2.Position(end=read_pb2.Position.End())
-# In a group: the server is told to pause while more bytes than this wait for the program.
+# The server is told to pause while more bytes than this wait for the program.
 _WAITING_BYTES_MAX = 8 << 20
 # How often the member commits, and shows that it is alive.
 _TICK_SECONDS = 5.0
 # A program that works on one record for longer than this counts as dead, and its partitions go to others.
 _RECORD_SECONDS_MAX = 300.0
 _LEAVE_SECONDS = 10.0
-
-
-def _records(topic: str, partition: int, answer: read_pb2.ReadResponse) -> list[Record]:
-    for gap in answer.unreadable:
-        log.error("%s-%d: skipped offsets %d to %d: %s", topic, partition, gap.start, gap.end - 1, gap.error.message)
-    return [Record(*from_wire(topic, partition, record)) for record in answer.records]
-
-
-async def read(connection: Connection, topics: tuple[str, ...], *, from_start: bool) -> AsyncGenerator[Record, None]:
-    """Yield the records of all partitions as they arrive, from the first or from now on."""
-    # With room for one answer, the task of each partition holds at most one more.
-    answers: asyncio.Queue[list[Record] | HighwaterError] = asyncio.Queue(maxsize=1)
-    tasks: list[asyncio.Task[None]] = []
-
-    async def follow(topic: str, partition: int, position: read_pb2.Position) -> None:
-        is_new = True
-        while True:
-            # The first request does not wait, because the end would be another one if it had to be repeated.
-            wait_ms = 0 if is_new else _WAIT_MS
-            request = read_pb2.ReadRequest(topic=topic, partition=partition, form="FORM_RECORDS", wait_ms_max=wait_ms)
-            getattr(request, "from").CopyFrom(position)
-            try:
-                answer = await connection.call(read_pb2.ReadResponse, request, seconds=float("inf"))
-            except HighwaterError as error:
-                if error.code == "UNKNOWN_PARTITION" and is_new:
-                    await asyncio.sleep(_PARTITION_SECONDS)  # one that is added later is read from its start
-                elif error.code == "OFFSET_OUT_OF_RANGE":
-                    log.warning("%s-%d: records were deleted before they were read: %s", topic, partition, error)
-                else:
-                    await answers.put(error)
-                    return
-                position = _START
-                continue
-            if is_new:
-                tasks.append(asyncio.create_task(follow(topic, partition + 1, position)))
-            is_new, position = False, read_pb2.Position(offset=answer.next_offset)
-            await answers.put(_records(topic, partition, answer))
-
-    tasks += [asyncio.create_task(follow(topic, 0, _START if from_start else _END)) for topic in topics]
-    try:
-        while True:
-            answer = await answers.get()
-            if isinstance(answer, HighwaterError):
-                raise answer
-            for record in answer:
-                yield record
-    finally:
-        for task in tasks:
-            task.cancel()
 
 
 async def consume(
@@ -204,7 +151,7 @@ class _Member:
             self._release()
         elif kind == "records":
             partition = self._partitions[answer.records.topic, answer.records.partition]
-            for record in _records(partition.topic, partition.partition, answer.records.read):
+            for record in records_of(partition.topic, partition.partition, answer.records.read):
                 self._waiting.put_nowait((partition, record))
                 self._balance(_size(record))
         elif kind == "committed":

@@ -75,6 +75,8 @@ def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
     try:
         while True:
             yield _wait(in_turn(items.__anext__))
+    except StopAsyncIteration:
+        return
     finally:
         with contextlib.suppress(CancelledError):  # if the client was closed first
             _wait(in_turn(items.aclose))
@@ -184,4 +186,9 @@ class Client(contextlib.AbstractContextManager["Client", None]):
     create_topic = _plain(AsyncClient.create_topic, _wait)
     publish = _plain(AsyncClient.publish, _wait)
     subscribe = _plain(AsyncClient.subscribe, _iterate)
+    replay = _plain(AsyncClient.replay, _iterate)
+    set_queue = _plain(AsyncClient.set_queue, _wait)
+    submit = _plain(AsyncClient.submit, _wait)
+    result = _plain(AsyncClient.result, _wait)
+    request = _plain(AsyncClient.request, _wait)
     worker = _plain(AsyncClient.worker, Worker)

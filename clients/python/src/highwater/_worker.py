@@ -52,7 +52,7 @@ class Message(Record):
     def ack(self, result: Value | None = None, *, keep_for: float = 3_600) -> None:
         """Finish the message: no worker of the group gets it again.
 
-        The status URL of the job returns `result`, a dict or a list as JSON, for `keep_for` seconds. It is limited to
+        Whoever submitted the job can get `result`, a dict or a list as JSON, for `keep_for` seconds. It is limited to
         64 KiB and to seven days.
         """
         if result is None:
@@ -262,16 +262,8 @@ class AsyncWorker:
                 task.cancel()
 
     async def _handle(self, message: Message, handler: Callable[[Message], Awaitable[object]]) -> None:
-        try:
-            with trace_of(message):
-                await complete_async(await handler(message))
-        except asyncio.CancelledError:
-            message.release()
-        except Exception as error:
-            log.warning("attempt %d at %s failed", message.attempt, message.position, exc_info=True)
-            message.fail(f"{type(error).__name__}: {error}")
-        else:
-            message.ack()
+        with settling(message):
+            await complete_async(await handler(message))
 
     def _finish(self, task: asyncio.Task[None]) -> None:
         if timer := self._handlers.pop(task)._timer:
@@ -286,6 +278,21 @@ class AsyncWorker:
     def _queue(self, report: _Report) -> None:
         self._outbox.append(report)
         self._wake.set()
+
+
+@contextlib.contextmanager
+def settling(message: Message) -> Iterator[None]:
+    """Settle a message according to how the block with its handler ends, unless the handler has named an outcome."""
+    try:
+        with trace_of(message):
+            yield
+    except asyncio.CancelledError:
+        message.release()
+    except Exception as error:
+        log.warning("attempt %d at %s failed", message.attempt, message.position, exc_info=True)
+        message.fail(f"{type(error).__name__}: {error}")
+    else:
+        message.ack()
 
 
 @contextlib.contextmanager

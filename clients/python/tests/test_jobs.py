@@ -1,0 +1,65 @@
+"""Jobs with results, and request and reply."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from conftest import Node
+
+import highwater
+from highwater import testing
+
+
+def divide(message: highwater.Message) -> None:
+    """Reply with 12 divided by the message's number."""
+    message.ack({"quotient": 12 // int(message.text)})
+
+
+def test_a_job_outlasts_a_timeout(node: Node, client: highwater.Client, topic: str) -> None:
+    """Another client gets the result with the job's address."""
+    job = client.submit(topic, "math", "4")
+    with pytest.raises(highwater.JobTimeoutError, match="has not ended in time"):
+        client.result(job, timeout=0)
+    with testing.running(client.worker(topic, "math"), divide), highwater.Client(node.address) as other:
+        assert other.result(job) == highwater.Result(b'{"quotient":3}', "application/json")
+
+
+def test_a_job_is_for_one_group(client: highwater.Client, topic: str) -> None:
+    """An ack without a result is a success too."""
+    job = client.submit(topic, "math", "4", headers={"highwater-queue": f"{topic}/other"})
+    with testing.running(client.worker(topic, "other"), lambda _message: None):
+        assert client.request(topic, "other", "5").value is None
+        with pytest.raises(highwater.JobError, match="skipped"):
+            client.result(job._replace(group="other"))
+
+
+@pytest.mark.parametrize("backoff", [0, 0.01])
+def test_a_dead_job_gives_its_last_reason(client: highwater.Client, topic: str, backoff: float) -> None:
+    """It has had the attempts that `set_queue` allows."""
+    client.set_queue(topic, "math", max_attempts=8, backoff=backoff)
+    with (
+        testing.running(client.worker(topic, "math"), lambda message: message.fail(f"attempt {message.attempt}")),
+        pytest.raises(highwater.JobError) as error,
+    ):
+        client.request(topic, "math", "0")
+    assert error.value.state == "dead"
+    assert error.value.reason == "attempt 8"
+
+
+def test_no_worker_begins_a_request_after_its_timeout(client: highwater.Client, topic: str) -> None:
+    """The request is delayed, so that it expires although a worker runs."""
+    with testing.running(client.worker(topic, "math"), divide):
+        assert client.request(topic, "math", "6").json() == {"quotient": 2}
+        with pytest.raises(highwater.JobTimeoutError) as error:
+            client.request(topic, "math", "4", headers={"delay": "4100ms"}, timeout=4)
+        with pytest.raises(highwater.JobError, match="expired"):
+            client.result(error.value.job)
+
+
+async def test_concurrent_requests_get_their_own_replies(node: Node, client: highwater.Client, topic: str) -> None:
+    """They are spread over three partitions."""
+    with testing.running(client.worker(topic, "math", concurrency=3), divide):
+        async with highwater.AsyncClient(node.address) as sender:
+            replies = await asyncio.gather(*(sender.request(topic, "math", text) for text in "12346"))
+    assert [reply.json()["quotient"] for reply in replies] == [12, 6, 4, 3, 2]
