@@ -2,5 +2,6 @@
 
 mod chart_and_alerts;
 mod compose;
+mod guides;
 mod ingress;
 mod packages;
