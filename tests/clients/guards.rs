@@ -30,7 +30,7 @@ fn no_queue_groups_stop_a_node() {
 
 #[test]
 fn the_budgets_together_stop_no_node() {
-    run_pytest("guards", &[WAIT, "test_together.py", "test_turns.py"], |_| {});
+    run_pytest("guards", &[WAIT, "test_together.py", "test_turns.py", "test_slow_disk.py"], |_| {});
 }
 
 #[test]

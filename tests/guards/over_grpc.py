@@ -59,8 +59,9 @@ def _usual(kind: Descriptor, choice: int) -> dict:
 
 
 def connect(scene: Scene) -> grpc.Channel:
-    """Open a channel that takes answers of any size."""
-    return grpc.insecure_channel(scene.nodes.address("grpc"), [("grpc.max_receive_message_length", -1)])
+    """Open a channel that has its own connection, and takes answers of any size."""
+    options = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)]
+    return grpc.insecure_channel(scene.nodes.address("grpc"), options)
 
 
 def call(channel: grpc.Channel, path: str, user: str | None, request: bytes, opening: tuple = ()) -> object:

@@ -13,12 +13,13 @@ import over_grpc
 import over_kafka
 from clusters import running
 from nodes import SECONDS_MAX
-from scene import APP, MEMORY_BYTES, SETTINGS, Scene
+from scene import APP, MEMORY_BYTES, SETTINGS, Scene, authorization
 from test_together import fill_sets
 
 FETCH = 1
 OFFSET_FETCH = 9
 CONNECTIONS = 1_500
+LIST_TOPICS = "/highwater.v1.AdminService/ListTopics"
 
 
 def call_group(link, method, fields):
@@ -96,3 +97,20 @@ def test_large_fetches_hold_up_nobody(scene):
     request = over_kafka.frame(FETCH, "4 i-1 i0 i0 i9000000 b0 [ s [ i0 q0 i9000000 ] ]")
     with sent_together(scene, request) as links:
         assert scene.withstands("fetches", lambda: min(sizes_of_answers(links, 200))) > 7_000_000
+
+
+def test_thousands_of_lists_hold_up_nobody(large_group):
+    def list_topics(links):
+        os.kill(large_group.nodes.pid(), signal.SIGSTOP)
+        try:
+            calls = [link.unary_unary(LIST_TOPICS).future(b"", metadata=login) for link in links for _ in range(250)]
+        finally:
+            os.kill(large_group.nodes.pid(), signal.SIGCONT)
+        return all(b"app-wide" in call.result() for call in calls)
+
+    login = list(authorization(APP).items())
+    large_group.seconds_max = 2
+    with contextlib.ExitStack() as stack:
+        links = [stack.enter_context(over_grpc.connect(large_group)) for _ in range(8)]
+        assert all(link.unary_unary(LIST_TOPICS)(b"", metadata=login) for link in links)
+        assert large_group.withstands("lists", lambda: list_topics(links))

@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicBool;
 
 use highwater_storage::LogKey;
 use highwater_types::FeatureLevel;
+use tokio::sync::Semaphore;
 
 pub(crate) use self::client::{GroupNetwork, ReplicaClient};
 use super::catch_up::CatchUp;
@@ -20,6 +21,9 @@ use super::voting::Voting;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
+
+/// The most replicas whose periodic work runs at once. Each takes a thread, and those of one topic are due together.
+const MAINTAINED_REPLICAS_MAX: usize = 64;
 
 /// The network of a node's replicas. Cheap to clone; clones share state.
 #[derive(Clone)]
@@ -32,6 +36,7 @@ pub struct PeerNetwork {
     /// Set while the partitions leave their regular checkpoints to [`PeerNetwork::share_checkpoints`].
     pub(super) shares_checkpoints: Arc<AtomicBool>,
     pub(super) checkpoint_memory: CheckpointMemory,
+    pub(super) maintenance_turns: Arc<Semaphore>,
 }
 
 impl PeerNetwork {
@@ -53,6 +58,7 @@ impl PeerNetwork {
             voting,
             shares_checkpoints: Arc::default(),
             checkpoint_memory: CheckpointMemory::new(),
+            maintenance_turns: Arc::new(Semaphore::new(MAINTAINED_REPLICAS_MAX)),
         }
     }
 

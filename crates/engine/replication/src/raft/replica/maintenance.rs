@@ -67,6 +67,7 @@ impl Replica {
     pub fn maintain(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
             self.maintain_log().await?;
+            let _turn = self.0.network.maintenance_turns.acquire().await;
             self.checkpoint_if(StateMachine::has_news).await
         })
     }
@@ -86,6 +87,7 @@ impl Replica {
     /// When the log could not be written.
     pub fn maintain_log(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
+            let _turn = self.0.network.maintenance_turns.acquire().await;
             let (log, now) = (self.raft_group().log.clone(), self.0.clock.now());
             self.on_log(move || log.maintain(now)).await
         })
