@@ -49,6 +49,12 @@ test-faults *FILTERS:
 test-deploy *FILTERS:
     tests/run deploy -- "$@"
 
+# build a program outside the checkout with the Rust client, from its packages and from Git; takes pytest's options
+[positional-arguments]
+test-rust-install *OPTIONS:
+    cargo build --locked
+    tests/client_scenarios/install-rust "$@"
+
 # send the most expensive requests to a release build; takes pytest's options; installs from PyPI
 [positional-arguments]
 test-guards *OPTIONS:

@@ -226,6 +226,7 @@ fn the_python_client_passes_its_own_checks() {
         ".",
         "../../examples/python",
         "../../tests/amqp_clients",
+        "../../tests/client_scenarios",
         "../../tests/deploy",
         "../../tests/guards",
         "../../tests/kafka_clients",
@@ -237,7 +238,7 @@ fn the_python_client_passes_its_own_checks() {
         &[&["-m", "ruff", "format", "--no-cache", "--check"], &folders[..]].concat(),
         &[&["-m", "ruff", "check", "--no-cache"], &folders[..]].concat(),
         &["-m", "mypy", "--cache-dir", "/dev/null"],
-        &["-m", "pytest", "-q", "-p", "no:cacheprovider", "--durations", "5"],
+        &["-m", "pytest", "-q", "-rfEs", "-p", "no:cacheprovider", "--durations", "5"],
     ];
     for check in checks {
         let mut command = Command::new(&setting.program);

@@ -1,6 +1,7 @@
 //! The tier `clients`: other projects' clients and a browser against real nodes. `just test-clients` runs it.
 
 mod amqp_clients;
+mod client_scenarios;
 mod examples;
 mod guards;
 mod http;
@@ -8,7 +9,9 @@ mod kafka_clients;
 mod listeners;
 mod login;
 mod mirrors;
+mod node_client;
 mod redis_clients;
+mod rust_client;
 mod sqs_clients;
 mod tls;
 mod traces;
