@@ -15,13 +15,24 @@ const queue = '/queues/stale-keys/cache'
 let isStopping = false
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { isStopping = true })
 
+// Without extensions, a message whose handler outlasts its lease would go to another worker too.
+async function extend ({ lease, lease_ms: leaseMs }) {
+  try {
+    await post(`${queue}/settle`, { extend: [{ lease, for: `${leaseMs}ms` }] })
+  } catch (error) {
+    console.error(`the lease was not extended: ${error.message}`)
+  }
+}
+
 // Each message has its own outcome, so an exception fails only that message.
 async function work () {
   while (!isStopping) {
     try {
       const { messages: [message] } = await post(`${queue}/receive`, { wait: '5s' })
       if (!message) continue
+      const extending = setInterval(extend, message.lease_ms / 3, message)
       const { outcome, ...details } = await handle(message).catch(error => ({ outcome: 'fail', reason: String(error) }))
+      clearInterval(extending)
       await post(`${queue}/settle`, { [outcome]: [{ lease: message.lease, ...details }] })
     } catch (error) {
       console.error(`${error.message}; trying again`)
