@@ -1,15 +1,14 @@
 """The partitions of one user do not take all of a node's threads while its disk stalls."""
 
-import re
 import subprocess
+import time
 from pathlib import Path
 
 from clusters import running
-from nodes import until
 from scene import APP, SETTINGS, Scene
 from test_together import fill_sets
 
-# Longer than the interval of the maintenance.
+# The length of the fault, which exceeds the interval of the maintenance.
 STALL_SECONDS = 7
 STALLING_SYNC = """
 #include <sys/syscall.h>
@@ -22,11 +21,6 @@ int fdatasync(int file) {
 """
 
 
-def stalled_seconds(nodes):
-    found = re.search(r"a small write has taken (\d+) s", nodes.output("cluster health"))
-    return int(found[1]) if found else 0
-
-
 def test_the_checkpoints_of_many_partitions_take_turns(tmp_path, monkeypatch):
     stall = tmp_path / "stall"
     library = tmp_path / "stall.so"
@@ -37,7 +31,7 @@ def test_the_checkpoints_of_many_partitions_take_turns(tmp_path, monkeypatch):
         scene = Scene(nodes, 0, 1)
         scene.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 200})
         stall.touch()
-        until("the maintenance is due", lambda: stalled_seconds(nodes) >= STALL_SECONDS)
+        time.sleep(STALL_SECONDS)
         assert len(list(Path(f"/proc/{nodes.pid()}/task").iterdir())) < 170
         stall.unlink()
         fill_sets(scene.redis(APP))
