@@ -8,8 +8,8 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from confluent_kafka import ShareConsumer
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
+from confluent_kafka import ShareConsumer, TopicPartition
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
 from apache import java
 from mirror import Mirror
@@ -28,6 +28,11 @@ def copy(source, mirror):
 
 def position(mirror, group):
     return [it["offset"] for it in json.loads(mirror.nodes.http(f"/v1/groups/{group}"))["partitions"]]
+
+
+def begin_at_earliest(cluster, group):
+    entry = ConfigEntry(RESET, "earliest", incremental_operation=AlterConfigOpType.SET)
+    results(cluster.admin.incremental_alter_configs([ConfigResource("group", group, incremental_configs=[entry])]))
 
 
 @contextlib.contextmanager
@@ -58,8 +63,7 @@ def test_a_reset_on_either_side_survives_a_restart(kafka, mirror, name):
 
 def test_a_share_group_moves_with_its_waiting_jobs_and_its_settings(kafka, start, name):
     mirror = Mirror(start(3), name)
-    entry = ConfigEntry(RESET, "earliest", incremental_operation=AlterConfigOpType.SET)
-    results(kafka.admin.incremental_alter_configs([ConfigResource("group", name, incremental_configs=[entry])]))
+    begin_at_earliest(kafka, name)
     copy(kafka, mirror)
     with working(kafka, name, 10):
         assert f"members at the source in group '{name}'" in mirror.run("promote", fails=True)
@@ -194,4 +198,28 @@ def test_a_share_group_that_moves_without_a_position_misses_no_job(kafka, mirror
     with working(mirror.copy, name, 12) as jobs:
         assert [offset for offset, _ in jobs] == list(range(12))
         assert jobs[0] == (0, 2)
+    results(kafka.admin.create_partitions([NewPartitions(name, 2)]))
+    producer = kafka.producer()
+    until("the partition exists", lambda: len(producer.list_topics(name, SECONDS_MAX).topics[name].partitions) == 2)
+    kafka.write(name, ["in a partition in which the group has not worked"], producer, partition=1)
+    until("the job waits", lambda: '"waiting":1' in mirror.nodes.output(f"queue stats {name} --group {name} -o json"))
+    until("no position is asked for", lambda: "where it began" not in str(mirror.status()["omissions"]))
     mirror.run("promote")
+    with working(mirror.copy, name, 1) as jobs:
+        assert [offset for offset, _ in jobs] == [0]
+
+
+def test_a_failover_marks_the_jobs_of_a_share_group_that_the_mirror_has_not_seen(kafka, mirror, name):
+    copy(kafka, mirror)
+    mirror.run("failover", "--yes")
+    mirror.copy.write(name, ["new"])
+    begin_at_earliest(mirror.copy, name)
+    with working(mirror.copy, name, 11) as jobs:
+        assert [deliveries for _, deliveries in jobs] == [2] * 10 + [1]
+
+
+def test_the_dry_run_accepts_a_log_that_starts_inside_a_batch(kafka, mirror, name):
+    kafka.create(name)
+    kafka.write(name, range(3), kafka.producer(linger_ms=1_000))
+    results(kafka.admin.delete_records([TopicPartition(name, 0, 2)]))
+    assert "would stop" not in mirror.create(kafka.address, "--dry-run")

@@ -153,6 +153,10 @@ impl Follower {
         let link = service.mirrors.link(mirror);
         let stages: Vec<Stage> = image.mirrored_topics(&mirror.name).map(|(_, copy)| copy.stage).collect();
         let is_promoting = is_promoting(image, mirror);
+        if mirror.phase == Phase::Finished {
+            // They advise what to do at the source before a move.
+            self.report.omissions.retain(|omission| omission.kind != "group");
+        }
         self.report.waits_for.clear();
         let asked_at = Uptime::now(&service.clock);
         let (layout, address) = link.layout(None).await?;

@@ -148,10 +148,24 @@ impl Survey<'_> {
         if !group.is_share || !self.mirror.is_standby {
             positions = self.link.call(address, group, move |broker, group| broker.positions(group, is_final)).await?;
         }
-        if let Ok(positions) = &mut positions {
+        if group.is_share
+            && let Ok(positions) = &mut positions
+        {
             self.pass_finished(&group.name, positions).await;
+            self.add_unlisted_partitions(positions);
         }
         Ok(members.and_then(|members| Ok(Found { group: group.clone(), members, positions: positions? })))
+    }
+
+    /// A source lists a partition that was added to a topic only after the share group has run again.
+    fn add_unlisted_partitions(&self, positions: &mut Vec<Position>) {
+        let listed: BTreeSet<_> = positions.iter().map(Position::key).collect();
+        let topics: BTreeSet<_> = listed.iter().map(|(topic, _)| topic).collect();
+        for topic in topics {
+            let count = self.layout.topic(topic, None).map_or(0, |topic| topic.leaders.len());
+            let all = (0..).take(count).map(|partition| Position::unknown(topic, partition));
+            positions.extend(all.filter(|position| !listed.contains(&position.key())));
+        }
     }
 
     /// Corrects the offsets of a share group, which a source reports as they were before the last acknowledgement. Where that

@@ -1,7 +1,7 @@
 //! The positions that a group of the source has in this cluster, and whether they are still the mirror's.
 //!
 //! Invariant: that is known from stored state. A committed offset has a mark. The queue of a share group is the mirror's
-//! until it has an outcome of its own, or the metadata says that an operator has set it.
+//! until the group has an outcome here, or the metadata says that an operator has set it.
 
 use std::collections::BTreeMap;
 
@@ -103,6 +103,7 @@ impl Service {
     async fn held_queues(&self, group: &str, positions: &[Position]) -> Result<HeldGroup> {
         self.require(FeatureLevel::MIRRORED_CONSUMERS, "a mirrored share group")?;
         let mut held = HeldGroup::default();
+        let mut has_worked = false;
         for position in positions {
             let request = v1::DescribeQueueRequest {
                 topic: position.topic.clone(),
@@ -120,10 +121,14 @@ impl Service {
             }
             let Some(queue) = described.partitions.pop() else { continue };
             let is_kept = topic.mirrored.iter().flat_map(|copy| &copy.kept_queues).any(|name| name == group);
-            let has_worked = [queue.acked, queue.dropped, queue.dead, queue.leased, queue.resting] != [0; 5];
-            let is_own = is_kept || has_worked || queue.pause.is_some() || described.share_first_partitions.is_none();
+            has_worked |= [queue.acked, queue.dropped, queue.dead, queue.leased, queue.resting] != [0; 5];
+            let is_own = is_kept || queue.pause.is_some() || described.share_first_partitions.is_none();
             let offset = queue.oldest_offset.unwrap_or(queue.log_end).cast_unsigned();
             held.positions.insert(position.key(), Held { offset, is_copied: !is_own });
+        }
+        if has_worked {
+            // The group has also moved in the partitions that have had no job for it yet.
+            held.positions.values_mut().for_each(|position| position.is_copied = false);
         }
         Ok(held)
     }

@@ -207,6 +207,21 @@ pub struct Position {
     pub is_unknown: bool,
 }
 
+impl Position {
+    /// Returns the position of a share group in a partition for which the source has stored none.
+    pub fn unknown(topic: &str, partition: u32) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            partition,
+            offset: Offset::ZERO,
+            metadata: String::new(),
+            unfinished: None,
+            state: None,
+            is_unknown: true,
+        }
+    }
+}
+
 fn moved(what: &str) -> SourceError {
     Trouble::Moved.with(format!("the source {what}"))
 }

@@ -228,15 +228,17 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
         if topic.len() > NAME_BYTES_MAX {
             return Ok(Ok(None));
         }
-        let has_state = offset.is_some() && epoch >= 0;
+        let Some(offset) = offset else {
+            return Ok(result.map(|()| partition.map(|number| Position::unknown(topic, number))));
+        };
         let position = |partition| Position {
             topic: topic.to_owned(),
             partition,
-            offset: offset.unwrap_or(Offset::ZERO),
+            offset,
             metadata: String::new(),
-            unfinished: offset.and(unfinished),
-            state: has_state.then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
-            is_unknown: offset.is_none(),
+            unfinished,
+            state: (epoch >= 0).then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
+            is_unknown: false,
         };
         Ok(result.map(|()| partition.map(position)))
     };

@@ -223,7 +223,7 @@ async fn close(service: Service, handle: PartitionHandle, term: Term, is_failove
         next = store(&service, &handle, term, next, vec![gap]).await?;
     }
     let copied = last_gap(&handle, next).map_or(next, |gap| gap.start);
-    if source_end.is_some() {
+    if source_end.is_some() || is_failover {
         // A source that was not waited for may have delivered any of the messages.
         let delivered_below = is_failover.then_some(next);
         handle.release_queues(term, OffsetRange::new(copied, next), delivered_below).await.map_err(ApiError::from)?;

@@ -3,7 +3,9 @@
 //! A source stores where a share group has begun in a partition only with the first acknowledgement. Until then, the copy of
 //! the group begins at the first record. That misses no job, but it includes the records that the group was meant to skip.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_notation::shown::shell_word;
 
 use crate::Service;
 use crate::mirrors::groups::Found;
@@ -37,22 +39,34 @@ pub(super) async fn find(
     let is_open = |it: &&Position| it.is_unknown && end_of(it) > 0 && topics.contains(&it.topic);
     let mut starts = Vec::new();
     for Found { group, positions, .. } in groups.iter().flatten() {
-        let mut open: Vec<Position> = positions.iter().filter(is_open).cloned().collect();
+        let mut open: Vec<&Position> = positions.iter().filter(is_open).collect();
         let reset = survey.mirror.groups.get(&group.name).and_then(|taken| taken.settings.get(RESET_SETTING));
         if open.is_empty() || reset.is_some_and(|reset| reset == "earliest") {
             continue;
         }
-        let here = service.held_positions(group, &open).await?.positions;
+        let copied: Vec<Position> = positions.iter().filter(|it| ends.contains_key(&it.key())).cloned().collect();
+        let here = service.held_positions(group, &copied).await?.positions;
         open.retain(|it| here.get(&it.key()).is_none_or(|held| held.is_copied && held.offset < end_of(it)));
-        let Some(Position { topic, .. }) = open.first() else { continue };
-        let in_topic = open.iter().filter(|it| it.topic == *topic);
-        let numbers: Vec<String> = in_topic.map(|it| it.partition.to_string()).collect();
-        let reason = format!(
-            "the source has not stored where it began, so it would get all old records; stop it, and set its position \
-             at the source with `kafka-share-groups.sh --reset-offsets --topic {topic}:{}`",
-            numbers.join(",")
-        );
-        starts.push(UnknownStart { group: survey.link.cleaned(&group.name), reason });
+        if !open.is_empty() {
+            let group = survey.link.cleaned(&group.name);
+            starts.push(UnknownStart { reason: advice(&group, &open), group });
+        }
     }
     Ok(starts)
+}
+
+fn advice(group: &str, positions: &[&Position]) -> String {
+    let mut partitions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for position in positions {
+        partitions.entry(&position.topic).or_default().push(position.partition.to_string());
+    }
+    let options: Vec<String> =
+        partitions.iter().map(|(topic, numbers)| format!("--topic {topic}:{}", numbers.join(","))).collect();
+    format!(
+        "the source has not stored where it began, so it would get all records, even older ones; stop it, and run \
+         `kafka-share-groups.sh --bootstrap-server SOURCE --group {} --reset-offsets {} --to-datetime TIME --execute` \
+         with the time of its first start",
+        shell_word(group),
+        options.join(" ")
+    )
 }

@@ -115,7 +115,9 @@ async fn of_records(service: &Service, survey: &Survey<'_>, topic: &SourceTopic)
         let fetched = answer.pop().ok_or_else(SourceError::lacking)??;
         let now = service.clock.now();
         let checked = highwater_runtime::blocking(move || {
-            translate::translate(Cursor::at(start, None), &fetched, Rules::default(), now)
+            // The copy is empty, so it takes a first batch that begins before the start of the source.
+            let cursor = Cursor { from: start, ..Cursor::default() };
+            translate::translate(cursor, &fetched, Rules::default(), now)
         })
         .await;
         if let Err(Stop { reason, .. }) = checked.map_err(|_| Trouble::Local.with("the node is stopping"))? {
