@@ -4,14 +4,18 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 use crate::admin::Admin;
 use crate::authorization::{Authorization, Login};
 use crate::broadcast::BroadcastBuilder;
-use crate::clock::finite;
+use crate::clock::{self, finite};
 use crate::connection::{ConnectOptions, Connections};
 use crate::consumer::ConsumerBuilder;
 use crate::error::ConnectionError;
 use crate::event::{Callback, ClientEvent, Events};
+use crate::jobs::{Jobs, LONG_POLLS_MAX};
+use crate::port_protocol::{PortProtocol, identify_protocol};
 use crate::producer::ProducerBuilder;
 use crate::queue::Queue;
 use crate::reader::ReaderBuilder;
@@ -48,6 +52,8 @@ pub(crate) struct Shared {
     pub(crate) topics_refresh: Duration,
     /// True if a caller waits for the requests, so that slow ones are reported as [`ClientEvent`]s.
     pub(crate) reports_delays: bool,
+    /// The permits to wait for the result of a job at the server.
+    pub(crate) long_polls: Arc<Semaphore>,
 }
 
 impl Client {
@@ -116,6 +122,12 @@ impl Client {
     #[must_use]
     pub fn queue(&self, topic: impl Into<String>, group: impl Into<String>) -> Queue {
         Queue::new(self.clone(), topic.into(), group.into())
+    }
+
+    /// Returns a [`Jobs`], which submits jobs and requests to a queue group and awaits their results.
+    #[must_use]
+    pub fn jobs(&self, topic: impl Into<String>, group: impl Into<String>) -> Jobs {
+        Jobs::new(self.clone(), topic.into(), group.into())
     }
 
     /// Returns an [`Admin`], which manages topics, offsets, consumer groups, queue groups and the cluster.
@@ -226,13 +238,18 @@ impl ClientBuilder {
     /// Connects to the first server that answers.
     ///
     /// # Errors
-    /// Fails if no address was given, if one is not `HOST:PORT`, or if no server can be reached.
+    /// Fails if no address was given, if one is not `HOST:PORT`, or if no server can be reached. If a port answers in
+    /// another protocol, the error names that protocol.
     pub async fn connect(self) -> Result<Client, ConnectError> {
+        let timeout = self.connect_timeout;
+        let uses_tls = self.tls.is_some();
         let client = self.unconnected()?;
         let connections = &client.shared.connections;
         let mut last_error = ConnectError::NoServers;
+        let mut suspects = Vec::new();
         for _ in 0..connections.server_count() {
             let server = connections.current();
+            let deadline = clock::now() + timeout;
             match connections.connect(&server).await {
                 Ok(()) => {
                     tokio::spawn(discover_servers(Arc::downgrade(&client.shared)));
@@ -240,9 +257,16 @@ impl ClientBuilder {
                 }
                 Err(error) => last_error = error,
             }
+            // A server that stayed silent would only use up another timeout.
+            if let ConnectError::Unreachable(error) = &last_error
+                && clock::now() < deadline
+            {
+                suspects.push(error.clone());
+            }
             connections.rotate(&server);
         }
-        Err(last_error)
+        let wrong_port = find_wrong_port(suspects, uses_tls, timeout).await;
+        Err(wrong_port.map_or(last_error, ConnectError::Unreachable))
     }
 
     /// Checks the addresses, and connects when the client is first used. Use it in programs that start before their
@@ -278,9 +302,22 @@ impl ClientBuilder {
                 request_timeout: self.request_timeout,
                 topics_refresh: self.topics_refresh,
                 reports_delays: true,
+                long_polls: Arc::new(Semaphore::new(LONG_POLLS_MAX)),
             }),
         })
     }
+}
+
+/// Returns the first of the failed connections whose port answers in another protocol than the client's.
+async fn find_wrong_port(failed: Vec<ConnectionError>, uses_tls: bool, timeout: Duration) -> Option<ConnectionError> {
+    for error in failed {
+        match identify_protocol(&error.server, timeout).await {
+            None => {}
+            Some(PortProtocol::Tls) if uses_tls => {}
+            protocol => return Some(ConnectionError { protocol, ..error }),
+        }
+    }
+    None
 }
 
 /// Keeps the list of servers up to date for as long as the client lives: the bootstrap servers may all be replaced over
@@ -328,9 +365,19 @@ pub enum ConnectError {
         /// The reason.
         reason: String,
     },
-    /// No server could be reached; contains the error of the last one that was tried.
-    #[error("{0}; is the server running there?")]
+    /// No server could be reached. Contains the error of a port that answers in another protocol, or else that of the
+    /// last server that was tried.
+    #[error("{}", unreachable_text(.0))]
     Unreachable(ConnectionError),
+}
+
+fn unreachable_text(error: &ConnectionError) -> String {
+    let server = &error.server;
+    match error.protocol {
+        None => format!("{error}; is the server running there?"),
+        Some(PortProtocol::Tls) => format!("{server} requires TLS; enable it with `ClientBuilder::tls`"),
+        Some(other) => format!("{server} answers in the {other} protocol; use the gRPC port, which is 7400 by default"),
+    }
 }
 
 impl ConnectError {

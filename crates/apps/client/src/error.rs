@@ -12,6 +12,8 @@ use highwater_types::{ErrorCode, Offset, OffsetRange};
 use prost::Message;
 use tonic::Status;
 
+use crate::port_protocol::PortProtocol;
+
 /// The effect of a failed operation, as far as it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
@@ -102,11 +104,13 @@ pub struct ConnectionError {
     pub server: Arc<str>,
     /// The reason that the transport gave.
     pub reason: Arc<str>,
+    /// The protocol in which the port answers instead, if [`Client::connect`](crate::Client::connect) found one.
+    pub protocol: Option<PortProtocol>,
 }
 
 impl ConnectionError {
     pub(crate) fn new(server: &str, reason: &str) -> Self {
-        Self { server: server.into(), reason: reason.into() }
+        Self { server: server.into(), reason: reason.into(), protocol: None }
     }
 }
 

@@ -10,6 +10,9 @@
 //! | [`Reader`], [`ReadRecord`] | read partitions from any position, live or as a replay |
 //! | [`Broadcast`] | follow several topics without a consumer group: every process gets every record |
 //! | [`Worker`], [`Queue`] | process a topic as a queue: each message is leased to one worker until acked or dead |
+//! | [`Jobs`] | submit a job and await its result, or send a request and await the reply |
+//! | [`typed`], [`Encoder`], [`Decoder`] | send and receive values of your own types |
+//! | [`TestMessage`] | test a handler without a server |
 //! | [`Admin`] | manage topics, offsets, consumer groups, queue groups and the cluster |
 //!
 //! Every builder ends with `build`, which is awaited if it asks the server something.
@@ -37,21 +40,25 @@ mod broadcast;
 mod channel;
 mod client;
 mod clock;
+mod codec;
 mod connection;
 mod consumer;
 mod credit;
 mod error;
 mod event;
 mod health;
+mod jobs;
 mod leader_locator;
 mod leaderless;
 mod offset_lookup;
+mod port_protocol;
 mod position;
 mod producer;
 mod queue;
 mod reader;
 mod record;
 mod request;
+mod shutdown;
 mod stream;
 mod table;
 #[cfg_attr(not(feature = "opentelemetry"), path = "telemetry/off.rs")]
@@ -89,6 +96,9 @@ pub use admin::{MirrorSettings, MirroredGroup, MirroredPartition, MirroredTopic,
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};
+#[cfg(feature = "json")]
+pub use codec::Json;
+pub use codec::{CodecError, Decoder, Encoder};
 pub use consumer::{
     AssignedPartition, Assignor, Commit, CommitOffset, ConsumeError, Consumer, ConsumerBuilder, OffsetReset,
     PendingCommit, RebalanceListener,
@@ -97,18 +107,23 @@ pub use error::{ConnectionError, Outcome, ServerError};
 pub use event::ClientEvent;
 pub use health::{HealthError, check_health, check_health_with_tls};
 pub use highwater_types::open_transaction::OpenTransaction;
+pub use jobs::{Job, JobError, JobId, JobResult, Jobs};
+pub use port_protocol::{PortProtocol, identify_protocol};
 pub use position::Position;
 pub use producer::{
-    Acks, Delivery, ProduceError, Producer, ProducerBuilder, RecordMetadata, SendAndWaitError, SendError,
+    Acks, Delivery, ProduceError, Producer, ProducerBuilder, ProducerSink, RecordMetadata, SendAndWaitError, SendError,
 };
 pub use queue::{IntoOutcome, MessageOutcome, MessageToken, Queue, QueueMessage, Settle, Settled};
 pub use reader::{OutOfRange, ReadBatch, ReadError, ReadRecord, ReadRecords, Reader, ReaderBuilder};
 pub use record::Record;
 pub use request::RequestError;
+pub use shutdown::shutdown_signal;
 pub use table::Table;
 pub use tls::Tls;
 pub use topic_partition::TopicPartitionName;
-pub use worker::{SettledMessage, WorkError, Worker, WorkerBuilder, WorkerHandle, WorkerStats};
+#[cfg(feature = "tower")]
+pub use worker::service_handler;
+pub use worker::{SettledMessage, TestMessage, WorkError, Worker, WorkerBuilder, WorkerHandle, WorkerStats, typed};
 
 pub use bytes::Bytes;
 pub use highwater_types::batch::{BatchError, Compression, HeaderName, RecordHeader};

@@ -1,9 +1,13 @@
 //! Positions in a partition, where reading starts or stops.
 
+use std::time::SystemTime;
+
 use highwater_proto::v1;
 use highwater_types::{Offset, Timestamp};
 
 /// A position in a partition, given in one of four ways.
+///
+/// A number or an [`Offset`] converts into an offset, and a [`SystemTime`] or a [`Timestamp`] into a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Position {
     /// The first record that is still stored.
@@ -20,6 +24,20 @@ pub enum Position {
 impl From<Offset> for Position {
     fn from(offset: Offset) -> Self {
         Self::Offset(offset)
+    }
+}
+
+// With a second integer type here, the compiler could not infer the type of a literal such as `42`.
+impl From<u64> for Position {
+    /// Converts an offset. A number above [`Offset::MAX`] counts as that offset.
+    fn from(offset: u64) -> Self {
+        Self::Offset(Offset::ZERO.saturating_add(offset))
+    }
+}
+
+impl From<SystemTime> for Position {
+    fn from(time: SystemTime) -> Self {
+        Self::Timestamp(time.into())
     }
 }
 

@@ -16,6 +16,7 @@ mod delivery;
 mod error;
 mod identity;
 mod sender;
+mod sink;
 mod topics;
 mod window;
 
@@ -44,6 +45,7 @@ use crate::wire::WireEnum;
 pub use config::{Acks, ProducerBuilder};
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::{ProduceError, SendError};
+pub use sink::ProducerSink;
 
 /// The memory that a record takes in addition to its bytes: its framing, and the waker of its delivery.
 const RECORD_OVERHEAD_BYTES: usize = 32;
@@ -148,7 +150,7 @@ impl Producer {
         };
         if !memory.try_acquire(bytes) {
             // A lingering batch would only make this wait longer.
-            shared.accumulators().for_each(|accumulator| drop(accumulator.flush()));
+            shared.stop_lingering();
             memory.acquire(bytes).await;
         }
         let timestamp = record.timestamp.unwrap_or_else(clock::timestamp);
@@ -176,6 +178,11 @@ impl Producer {
     /// Fails if the record was not accepted, or not acknowledged.
     pub async fn send_and_wait(&self, topic: &str, record: Record) -> Result<RecordMetadata, SendAndWaitError> {
         Ok(self.send(topic, record).await?.await?)
+    }
+
+    /// Returns a `Sink` that writes records to a topic through this producer.
+    pub fn sink(&self, topic: &str) -> ProducerSink {
+        ProducerSink::new(self.clone(), topic)
     }
 
     /// Sends everything that was accepted before this call, without lingering, and waits until it is settled.
@@ -208,6 +215,11 @@ impl Producer {
 impl Shared {
     fn accumulators(&self) -> impl Iterator<Item = Arc<Accumulator>> {
         self.topics.all().into_iter().flat_map(|topic| topic.partitions().to_vec())
+    }
+
+    /// Lets the senders take the open batches at once.
+    fn stop_lingering(&self) {
+        self.accumulators().for_each(|accumulator| drop(accumulator.flush()));
     }
 
     /// Looks up a topic that the producer has not sent to before.

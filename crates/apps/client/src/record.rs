@@ -112,7 +112,7 @@ impl Record {
     }
 
     /// Sets a header, replacing an earlier value.
-    fn set_header(mut self, name: &str, value: impl Into<Bytes>) -> Self {
+    pub(crate) fn set_header(mut self, name: &str, value: impl Into<Bytes>) -> Self {
         self.headers.retain(|(known, _)| known != name);
         self.header(name, value)
     }

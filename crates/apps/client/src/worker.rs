@@ -11,27 +11,36 @@
 //! succeeded; every outcome is resent until it is answered. A handler is cancelled when its lease is lost. Delivery is
 //! *at least once*: another worker then gets the message.
 
+mod adapters;
 mod config;
 mod error;
 mod handle;
 mod idle_check;
 mod in_flight;
 mod session;
+mod test_message;
 
-use std::pin::Pin;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+use tokio_util::task::AbortOnDropHandle;
+
 use crate::queue::{IntoOutcome, MessageOutcome, NamedOutcome, QueueMessage};
+use crate::shutdown::shutdown_signal;
 
 use self::handle::Shared;
 use self::session::WorkerSession;
 
+#[cfg(feature = "tower")]
+pub use adapters::service_handler;
+pub use adapters::typed;
 pub use config::WorkerBuilder;
 pub use error::WorkError;
 pub use handle::{SettledMessage, WorkerHandle, WorkerStats};
+pub use test_message::TestMessage;
 
 /// The program's handler, as the session calls it.
-type Handler = Arc<dyn Fn(QueueMessage) -> Pin<Box<dyn Future<Output = MessageOutcome> + Send>> + Send + Sync>;
+type Handler = Arc<dyn Fn(QueueMessage) -> BoxFuture<'static, MessageOutcome> + Send + Sync>;
 
 /// Processes the messages of a queue group. Created by [`Client::worker`](crate::Client::worker).
 ///
@@ -42,12 +51,7 @@ type Handler = Arc<dyn Fn(QueueMessage) -> Pin<Box<dyn Future<Output = MessageOu
 /// ```no_run
 /// # async fn charge(order: &[u8]) -> Result<(), std::io::Error> { Ok(()) }
 /// # async fn example(client: highwater_client::Client) -> Result<(), highwater_client::WorkError> {
-/// let worker = client.worker("orders", "billing").concurrency(8).build();
-/// let handle = worker.handle();
-/// tokio::spawn(async move {
-///     let _ = tokio::signal::ctrl_c().await;
-///     handle.stop();
-/// });
+/// let worker = client.worker("orders", "billing").concurrency(8).stop_on_signal().build();
 /// let stats = worker.run(|message| async move { charge(message.value()).await }).await?;
 /// println!("{} messages are done", stats.acked);
 /// # Ok(())
@@ -63,7 +67,7 @@ type Handler = Arc<dyn Fn(QueueMessage) -> Pin<Box<dyn Future<Output = MessageOu
 /// processing a message twice is harmless, for example by remembering its topic, partition and offset.
 ///
 /// Dropping the future of [`Worker::run`] aborts the handlers; the server gives their messages to other workers at once
-/// and counts failed attempts. Use [`WorkerHandle::stop`] for a graceful stop.
+/// and counts failed attempts. Use [`WorkerBuilder::stop_on_signal`] or [`WorkerHandle::stop`] for a graceful stop.
 #[derive(Debug)]
 pub struct Worker {
     settings: WorkerBuilder,
@@ -94,11 +98,28 @@ impl Worker {
         H: Fn(QueueMessage) -> F + Send + Sync + 'static,
         F: Future<Output: IntoOutcome> + Send + 'static,
     {
-        let handler: Handler = Arc::new(move |message| {
-            let named = NamedOutcome::default();
-            let handling = handler(QueueMessage { named: Some(named.clone()), ..message });
-            Box::pin(async move { named.or(handling.await.into_outcome()) })
-        });
+        let handler: Handler = Arc::new(move |message| call_handler(&handler, message));
+        let _listener = if self.settings.stops_on_signal { Some(self.listen_for_signals()?) } else { None };
         WorkerSession::new(self.settings, self.shared, handler)?.run().await
     }
+
+    /// Starts a task that stops the worker at a signal.
+    fn listen_for_signals(&self) -> Result<AbortOnDropHandle<()>, WorkError> {
+        let signal = shutdown_signal().map_err(|error| WorkError::Signals { reason: error.to_string() })?;
+        let handle = self.handle();
+        Ok(AbortOnDropHandle::new(tokio::spawn(async move {
+            signal.await;
+            handle.stop();
+        })))
+    }
+}
+
+/// Calls a handler, and combines what it returns with an outcome that it has named through a method of the message.
+fn call_handler<'a, F>(handler: impl FnOnce(QueueMessage) -> F, message: QueueMessage) -> BoxFuture<'a, MessageOutcome>
+where
+    F: Future<Output: IntoOutcome> + Send + 'a,
+{
+    let named = NamedOutcome::default();
+    let handling = handler(QueueMessage { named: Some(named.clone()), ..message });
+    Box::pin(async move { named.or(handling.await.into_outcome()) })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
-use highwater_types::queue::REASON_BYTES_MAX;
+use highwater_types::queue::{REASON_BYTES_MAX, RESULT_KEEP_MS_DEFAULT};
 use highwater_types::{ErrorCode, PartitionId, Timestamp};
 
 use super::message::MessageToken;
@@ -20,7 +20,7 @@ use crate::wire::millis;
 pub enum MessageOutcome {
     /// The message is done: no worker of the queue group gets it again.
     Ack,
-    /// The message is done, and its sender can fetch this result from the job's address in the HTTP API.
+    /// The message is done, and its sender can fetch this result with [`Job::result`](crate::Job::result) or over HTTP.
     AckWithResult {
         /// The result; at most 64 KiB.
         value: bytes::Bytes,
@@ -49,6 +49,11 @@ pub enum MessageOutcome {
 impl MessageOutcome {
     pub(crate) const fn is_ack(&self) -> bool {
         matches!(self, Self::Ack | Self::AckWithResult { .. } | Self::AckAndPublish(_))
+    }
+
+    /// Creates an ack with the result of a job, or the reply to a request. It has at most 64 KiB, and is kept for an hour.
+    pub fn reply(value: impl Into<bytes::Bytes>) -> Self {
+        Self::AckWithResult { value: value.into(), keep_for: Duration::from_millis(RESULT_KEEP_MS_DEFAULT) }
     }
 
     /// Creates an ack that publishes records to one topic.

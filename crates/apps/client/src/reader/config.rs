@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_types::{PartitionId, limits};
 
 use super::partition::OutOfRange;
-use super::{ReadError, Reader};
+use super::{ReadError, ReadRecord, Reader};
 use crate::client::Client;
 use crate::clock::finite;
 use crate::position::Position;
@@ -75,7 +75,20 @@ impl ReaderBuilder {
         Self { partitions: partitions.into_iter().collect(), ..self }
     }
 
-    /// Sets where to start in each partition. Default: [`Position::Start`].
+    /// Reads only the partition with this number.
+    pub fn partition(self, number: u32) -> Self {
+        self.partitions([PartitionId::new(number)])
+    }
+
+    /// Reads the partition of a record, beginning with that record. It sets the topic, the partition and the offset.
+    pub fn from_record(self, record: &ReadRecord) -> Self {
+        self.topic(record.topic.as_str()).partitions([record.partition]).from(record.offset)
+    }
+
+    /// Sets where to start in each partition: at an offset such as `42`, at a time, or at another [`Position`]. Default:
+    /// [`Position::Start`].
+    ///
+    /// Each partition counts its own offsets, so an offset usually needs a [`partition`](Self::partition).
     pub fn from(self, position: impl Into<Position>) -> Self {
         Self { from: position.into(), ..self }
     }

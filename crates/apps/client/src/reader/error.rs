@@ -32,7 +32,7 @@ pub enum ReadError {
     #[error("nothing to read; name at least one topic or pattern")]
     Nothing,
     /// The offset does not exist: it was deleted by retention, or is not written yet.
-    #[error("{topic}-{partition}: offset {offset} cannot be read{}", range_text(*valid))]
+    #[error("{topic}-{partition}: offset {offset} cannot be read{}", range_text(*offset, *valid))]
     OutOfRange {
         /// The topic.
         topic: TopicName,
@@ -110,8 +110,17 @@ pub enum ReadError {
     },
 }
 
-fn range_text(valid: Option<OffsetRange>) -> String {
-    valid.map_or_else(String::new, |valid| format!("; the readable offsets are {} up to {}", valid.start, valid.end))
+fn range_text(offset: Offset, valid: Option<OffsetRange>) -> String {
+    let Some(valid) = valid else { return String::new() };
+    let mut text = if valid.start == valid.end {
+        format!("; the partition is empty, and its next record gets offset {}", valid.end)
+    } else {
+        format!("; the readable offsets are {} up to {}", valid.start, valid.end)
+    };
+    if offset > valid.end {
+        text.push_str("; each partition counts its own offsets, so select the partition that this offset belongs to");
+    }
+    text
 }
 
 impl ReadError {

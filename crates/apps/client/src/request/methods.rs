@@ -99,6 +99,7 @@ methods! {
     list_dead, LIST_DEAD(ListDeadRequest) -> ListDeadResponse;
     redrive, REDRIVE(MoveDeadRequest) -> MoveDeadResponse;
     locate, LOCATE(LocateRequest) -> LocateResponse;
+    describe_message, DESCRIBE_MESSAGE(DescribeMessageRequest) -> DescribeMessageResponse;
     lookup_offsets, LOOKUP_OFFSETS(LookupOffsetsRequest) -> LookupOffsetsResponse;
     list_virtual_hosts, LIST_VIRTUAL_HOSTS(ListVirtualHostsRequest) -> ListVirtualHostsResponse;
     declare_virtual_host, DECLARE_VIRTUAL_HOST(DeclareVirtualHostRequest) -> RoutingChange;

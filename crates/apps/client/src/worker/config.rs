@@ -46,6 +46,7 @@ pub struct WorkerBuilder {
     pub(super) drain_timeout: Duration,
     pub(super) retry_timeout: Option<Duration>,
     pub(super) exits_when_empty: bool,
+    pub(super) stops_on_signal: bool,
     /// Receives the result of each message.
     pub(super) observer: Option<Callback<SettledMessage>>,
 }
@@ -62,6 +63,7 @@ impl WorkerBuilder {
             drain_timeout: Duration::from_secs(30),
             retry_timeout: None,
             exits_when_empty: false,
+            stops_on_signal: false,
             observer: None,
         }
     }
@@ -88,6 +90,15 @@ impl WorkerBuilder {
     /// messages go back to the queue without counting an attempt. Default: 30 seconds.
     pub fn drain_timeout(self, timeout: Duration) -> Self {
         Self { drain_timeout: finite(timeout), ..self }
+    }
+
+    /// Stops the worker gracefully at SIGTERM or Ctrl-C: it takes no more messages, lets running handlers finish within
+    /// the [drain timeout](Self::drain_timeout), and returns from `run`.
+    ///
+    /// Once the worker has started, these signals no longer end the process by themselves; see
+    /// [`shutdown_signal`](crate::shutdown_signal).
+    pub fn stop_on_signal(self) -> Self {
+        Self { stops_on_signal: true, ..self }
     }
 
     /// Sets how long the worker retries if it cannot reach a server, before it ends with an error. `None`, the default,

@@ -59,6 +59,12 @@ pub enum WorkError {
         /// The last failure.
         last: String,
     },
+    /// The operating system refused the signal handler of `stop_on_signal`. Nothing was sent.
+    #[error("the worker cannot listen for signals: {reason}")]
+    Signals {
+        /// The error of the operating system.
+        reason: String,
+    },
     /// The check whether the queue is empty failed.
     #[error("queue {topic} of group {group:?}: could not check whether it is empty: {source}")]
     Counts {
@@ -79,7 +85,9 @@ impl WorkError {
             Self::Unavailable { .. } => true,
             Self::Refused { source, .. } => source.retryable,
             Self::Counts { source, .. } => source.is_retryable(),
-            Self::Settings { .. } | Self::InvalidTopicName { .. } | Self::Rejected { .. } => false,
+            Self::Settings { .. } | Self::InvalidTopicName { .. } | Self::Rejected { .. } | Self::Signals { .. } => {
+                false
+            }
         }
     }
 
