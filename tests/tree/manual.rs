@@ -6,7 +6,14 @@ use std::path::{Path, PathBuf};
 
 use highwater_tests::compose::root;
 
-const OTHERS: [&str; 5] = ["README.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md", "clients/python/README.md"];
+const OTHERS: [&str; 6] = [
+    "README.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+    "deploy/README.md",
+    "clients/python/README.md",
+    "clients/node/README.md",
+];
 
 /// Returns the pages at or below a path.
 fn pages(path: &Path) -> Vec<PathBuf> {

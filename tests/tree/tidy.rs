@@ -24,6 +24,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("groups", &["types"]),
     ("proto", &[]),
     ("client", &["types", "proto"]),
+    ("testing", &[]),
     ("runtime", &["types"]),
     ("replication", &["types", "runtime", "net", "storage", "proto"]),
     (
@@ -268,6 +269,15 @@ fn nothing_names_the_machine_it_was_written_on() {
         for home in &homes {
             assert!(!text.contains(home.as_str()), "{name} contains a path of a specific machine: {home}");
         }
+    }
+}
+
+#[test]
+fn all_test_helpers_run_a_node_with_the_same_script() {
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).expect(path);
+    let original = "crates/apps/testing/src/supervise.sh";
+    for copy in ["clients/python/src/highwater/testing/supervise.sh", "clients/node/supervise.sh"] {
+        assert!(read(copy) == read(original), "{copy} differs from {original}; copy the newer one");
     }
 }
 

@@ -1,0 +1,55 @@
+//! The Rust code of docs/start/testing.md.
+
+use std::error::Error;
+use std::time::Duration;
+
+use highwater_client::{
+    Client, Json, MessageOutcome, NewTopic, QueueBackoff, QueueMessage, QueueSettings, QueueStart, Record, TestMessage,
+    typed,
+};
+use highwater_testing::Node;
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+struct Order {
+    cents: u64,
+}
+
+async fn bill(order: Order, _message: QueueMessage) -> MessageOutcome {
+    if order.cents == 0 {
+        return MessageOutcome::reject("nothing to bill");
+    }
+    MessageOutcome::reply("billed")
+}
+
+#[tokio::test]
+async fn an_empty_order_is_rejected() -> Result<(), Box<dyn Error>> {
+    let message = TestMessage::new(Record::json(&Order { cents: 0 })?);
+    let outcome = message.handle_with(typed(Json, bill)).await;
+    assert_eq!(outcome, MessageOutcome::reject("nothing to bill"));
+    Ok(())
+}
+
+async fn bill_after_an_outage(order: Order, message: QueueMessage) -> MessageOutcome {
+    if message.attempt < 3 {
+        return MessageOutcome::fail("the bank does not answer");
+    }
+    bill(order, message).await
+}
+
+#[tokio::test]
+async fn an_order_is_billed_after_an_outage() -> Result<(), Box<dyn Error>> {
+    let node = Node::start()?;
+    let client = Client::connect(node.address()).await?;
+    client.admin().create_topic(NewTopic::new("orders")).await?;
+    let settings = QueueSettings::new().backoff(QueueBackoff::Fixed { pause: Duration::from_millis(10) });
+    client.admin().set_queue("orders", "billing", settings, QueueStart::Kept).await?;
+
+    let job = client.jobs("orders", "billing").submit(Record::json(&Order { cents: 250 })?).await?;
+    let worker = client.worker("orders", "billing").exit_when_empty(true).build();
+    let stats = worker.run(typed(Json, bill_after_an_outage)).await?;
+
+    assert_eq!(stats.failed, 2);
+    assert_eq!(job.result(Duration::from_secs(30)).await?.value(), b"billed");
+    Ok(())
+}
