@@ -5,38 +5,30 @@
 
 use std::time::Duration;
 
-use highwater_client::{ConnectError, HealthError, check_health};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use highwater_client::{ConnectError, HealthError, PortProtocol, check_health, identify_protocol};
 use tokio::time::timeout;
 
 use super::{CliError, ClientError};
 
 /// The time for all questions together.
 const TIMEOUT: Duration = Duration::from_secs(10);
-const HTTP_REQUEST: &[u8] = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-/// An empty `ClientHello`, which a TLS server answers with an alert.
-const TLS_HELLO: &[u8] = b"\x16\x03\x01\x00\x04\x01\x00\x00\x00";
-const TLS_ALERT: &[u8] = b"\x15\x03";
-/// `ApiVersions` in version 0, with the correlation id `port`.
-const KAFKA_REQUEST: &[u8] = b"\x00\x00\x00\x17\x00\x12\x00\x00port\x00\x0dhighwater-cli";
 const USE_GRPC: &str = "the command line needs the gRPC port, 7400 by default";
 
 /// Returns an error that names the cause of a failed connection if it can be found, and otherwise `error` as it is.
 pub(crate) async fn explained(error: impl Into<ClientError>, uses_tls: bool) -> CliError {
     let error: ClientError = error.into();
-    let (server, reason): (&str, &str) = match &error {
+    let (server, reason, protocol): (&str, &str, _) = match &error {
         ClientError::Connect(ConnectError::Unreachable(failed))
         | ClientError::Health(HealthError::Connect(ConnectError::Unreachable(failed))) => {
-            (&failed.server, &failed.reason)
+            (&failed.server, &failed.reason, failed.protocol)
         }
-        ClientError::Health(HealthError::Failed { server, reason }) => (server, reason),
+        ClientError::Health(HealthError::Failed { server, reason }) => (server, reason, None),
         _ => return error.into(),
     };
     let cause = match by_reason(reason) {
         Some(cause) => Some(cause),
         None if is_silence(reason) => None,
-        None => timeout(TIMEOUT, by_asking(server, uses_tls, is_closed(reason))).await.ok().flatten(),
+        None => timeout(TIMEOUT, by_asking(server, protocol, uses_tls, is_closed(reason))).await.ok().flatten(),
     };
     match cause.map(|(cause, advice)| (format!("{server} {cause} ({reason})"), advice)) {
         Some((message, advice)) => CliError::WrongPort { message, advice, original: Box::new(error.into()) },
@@ -72,21 +64,25 @@ fn by_reason(reason: &str) -> Option<(&'static str, &'static str)> {
     }
 }
 
-async fn by_asking(server: &str, uses_tls: bool, is_closed: bool) -> Option<(&'static str, &'static str)> {
-    let to_http = answer(server, HTTP_REQUEST).await;
-    if to_http.starts_with(b"AMQP") {
-        return Some(("is a port for RabbitMQ's clients (AMQP)", USE_GRPC));
-    }
-    if to_http.starts_with(b"-ERR") {
-        return Some(("is a port for Redis's clients", USE_GRPC));
-    }
-    if to_http.starts_with(b"HTTP/") {
-        return Some(("is an HTTP port, such as that of the API and the console", USE_GRPC));
-    }
-    if answer(server, KAFKA_REQUEST).await.ends_with(b"port") {
-        return Some(("is a port for Kafka clients", USE_GRPC));
-    }
-    match (uses_tls, answer(server, TLS_HELLO).await.starts_with(TLS_ALERT)) {
+/// `known` is the protocol of the port, if the client has identified it already.
+async fn by_asking(
+    server: &str,
+    known: Option<PortProtocol>,
+    uses_tls: bool,
+    is_closed: bool,
+) -> Option<(&'static str, &'static str)> {
+    let protocol = if known.is_some() { known } else { identify_protocol(server, TIMEOUT).await };
+    let port_uses_tls = match protocol {
+        Some(PortProtocol::Amqp) => return Some(("is a port for RabbitMQ's clients (AMQP)", USE_GRPC)),
+        Some(PortProtocol::Redis) => return Some(("is a port for Redis's clients", USE_GRPC)),
+        Some(PortProtocol::Http) => {
+            return Some(("is an HTTP port, such as that of the API and the console", USE_GRPC));
+        }
+        Some(PortProtocol::Kafka) => return Some(("is a port for Kafka clients", USE_GRPC)),
+        Some(PortProtocol::Tls) => true,
+        _ => false,
+    };
+    match (uses_tls, port_uses_tls) {
         (false, true) => {
             Some(("requires TLS", "give the CA certificate of the cluster with --ca FILE, or --ca system"))
         }
@@ -102,16 +98,4 @@ async fn by_asking(server: &str, uses_tls: bool, is_closed: bool) -> Option<(&'s
         )),
         _ => None,
     }
-}
-
-/// Returns the first bytes that a server answers, if any.
-async fn answer(server: &str, question: &[u8]) -> Vec<u8> {
-    let mut start = Vec::new();
-    if let Ok(mut stream) = TcpStream::connect(server).await
-        && stream.write_all(question).await.is_ok()
-    {
-        // What has arrived before a reset counts too.
-        let _ = stream.take(8).read_to_end(&mut start).await;
-    }
-    start
 }
