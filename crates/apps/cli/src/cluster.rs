@@ -7,6 +7,7 @@
 
 mod can_stop;
 mod join;
+mod lagging;
 mod report;
 mod wait;
 
@@ -14,6 +15,7 @@ use std::sync::atomic::AtomicU32;
 
 use clap::Subcommand;
 use highwater_client::{Admin, NodeId, NodeState, PartitionId};
+use highwater_notation::shown::printable;
 use highwater_types::TopicName;
 use serde_json::json;
 
@@ -149,7 +151,10 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             let found = admin.cluster_health_with_notices().await?;
             let health = Health::new(found.problems).with_notices(found.notices);
             output.print(&health)?;
-            if health.healthy { Ok(()) } else { Err(CliError::Unhealthy(health.problems.len())) }
+            match health.problems.first() {
+                Some(worst) => Err(CliError::Unhealthy { worst: printable(&worst.text).to_string() }),
+                None => Ok(()),
+            }
         }
         ClusterVerb::Join(_) | ClusterVerb::CanStop(_) => Ok(()),
         ClusterVerb::Drain { node, undo: true, wait } => {

@@ -57,7 +57,8 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, value_name = "POSITION", value_parser = parse_from, allow_hyphen_values = true, alias = "from")]
     offset: Option<Start>,
     /// Where to stop: before this offset or @TIME. With a time, the command reads to the end and compares each timestamp
-    #[arg(long, value_name = "POSITION", value_parser = parse_position, conflicts_with_all = ["group", "exit_at_end"])]
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true,
+          conflicts_with_all = ["group", "exit_at_end"])]
     until: Option<Position>,
     /// Only records that match, such as key=anna, header.NAME=VALUE, value~TEXT, or '.total>=100 and not .status="paid"';
     /// may be repeated

@@ -23,7 +23,7 @@ use crate::produce::deliveries::{Counts, ProduceStop};
 use crate::text::count;
 
 pub(crate) use self::client::{About, ClientError, Subject};
-pub(crate) use self::hint::with_hint;
+pub(crate) use self::hint::{consumer_group_hint, with_hint};
 pub(crate) use self::wrong_port::explained;
 
 /// The error of a command.
@@ -36,7 +36,7 @@ pub(crate) enum CliError {
         subject: Subject,
         source: Box<ClientError>,
     },
-    /// Something does not exist, but another thing has nearly that name.
+    /// Something does not exist, and the user probably meant another thing, such as one with nearly that name.
     #[error("{source}")]
     Mistyped {
         source: Box<Self>,
@@ -68,8 +68,14 @@ pub(crate) enum CliError {
     #[error("this {0}")]
     NeedsYes(String),
     /// The cluster has problems; standard output lists them.
+    #[error("the cluster is not healthy: {worst}")]
+    Unhealthy {
+        /// The most severe problem, which is often the cause of the others.
+        worst: String,
+    },
+    /// Stopping a node would cause this many problems; standard output lists them.
     #[error("{}", count(*.0, "problem"))]
-    Unhealthy(usize),
+    CannotStop(usize),
     /// An operation was not done within the time given with `--wait`.
     #[error("still running after {}: {still}; it continues in the background", humantime::format_duration(*waited))]
     NotYet {
@@ -144,6 +150,14 @@ pub(crate) enum CliError {
 }
 
 impl CliError {
+    /// Adds what the user probably meant, if that is known.
+    pub(crate) fn hinting(self, hint: Option<String>) -> Self {
+        match hint {
+            Some(hint) => Self::Mistyped { source: Box::new(self), hint },
+            None => self,
+        }
+    }
+
     /// Returns the error for a failed write to standard output.
     pub(crate) fn stdout(error: io::Error) -> Self {
         Self::Io("standard output could not be written", error)

@@ -118,8 +118,27 @@ static ACKS: Names<Acks> = Names(&[
 /// The names that Kafka has for them.
 const KAFKA_ACKS: &[(&str, &str)] = &[("0", "none"), ("1", "leader"), ("all", "quorum"), ("-1", "quorum")];
 
+/// Refuses `--from-json FILE`, which would otherwise parse the name of the file as a record.
+async fn refuse_file_as_json(args: &ProduceArgs) -> Result<(), CliError> {
+    if !args.from_json {
+        return Ok(());
+    }
+    for value in &args.values {
+        if tokio::fs::try_exists(value).await.unwrap_or(false) {
+            let file = highwater_notation::shown::shell_word(value);
+            return Err(CliError::Usage(format!(
+                "{file} is a file, but --from-json reads files from standard input: \
+                 highwater produce {} --from-json < {file}",
+                args.topic
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Sends all values as records.
 pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
+    refuse_file_as_json(&args).await?;
     let mut signals = Signals::listen()?;
     args.headers.iter().filter_map(Header::remark).for_each(remark);
     let (client, found) = signals.interrupt(find(&args)).await?;

@@ -64,7 +64,7 @@ pub(super) async fn run(args: CanStopArgs, connect: &ConnectArgs) -> Result<(), 
         if clock::now() >= deadline {
             let count = now.len();
             args.output.print(&Health::new(now))?;
-            return Err(CliError::Unhealthy(count));
+            return Err(CliError::CannotStop(count));
         }
         if said != first.text {
             remark(format_args!("waiting: {}", first.text));

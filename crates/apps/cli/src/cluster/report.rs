@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use highwater_client::{Cluster, Node, NodeId, NodeState, Notice, PlannedMove, Problem, Severity};
 use highwater_notation::shown::printable;
 
+use super::lagging;
 use crate::output::{Page, Report, Table, Tone, numbers, row};
 use crate::text::{ms, size, unless_empty};
 
@@ -106,7 +107,7 @@ impl Report for Status {
 
 row! {
     pub(super) struct Health(problems: Vec<Problem>) {
-        pub(super) healthy: bool = problems.is_empty(),
+        healthy: bool = problems.is_empty(),
         pub(super) problems: Vec<ProblemRow> = problems.into_iter().map(ProblemRow::new).collect(),
         #[serde(skip_serializing_if = "Vec::is_empty")]
         notices: Vec<ProblemRow> = Vec::new(),
@@ -115,9 +116,9 @@ row! {
 
 row! {
     pub(super) struct ProblemRow(problem: Problem) {
-        severity: &'static str = if problem.severity == Severity::Warning { "warning" } else { "critical" },
-        text: String = problem.text,
-        advice: String = problem.advice,
+        pub(super) severity: &'static str = if problem.severity == Severity::Warning { "warning" } else { "critical" },
+        pub(super) text: String = problem.text,
+        pub(super) advice: String = problem.advice,
     }
 }
 
@@ -131,7 +132,7 @@ impl Health {
 impl Report for Health {
     fn table(&self, page: Page) -> String {
         let mut text = if self.healthy { format!("{}\n", page.paint(Tone::Good, "healthy")) } else { String::new() };
-        for problem in self.problems.iter().chain(&self.notices) {
+        for problem in lagging::summarize(&self.problems).iter().chain(&self.notices) {
             let tone = if problem.severity == "critical" { Tone::Bad } else { Tone::Warning };
             let gap = " ".repeat(10_usize.saturating_sub(problem.severity.len()));
             let advice = if problem.advice.is_empty() { "" } else { "\n          " };

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt as _;
 use highwater_client::{Client, Position, ReadError, Reader};
-use highwater_types::PartitionId;
+use highwater_types::{Offset, PartitionId};
 
 use super::{ConsumeArgs, Printer, Start, latest, tell_of_waiting, watching_transactions};
 use crate::args::report_missing_quorum;
@@ -26,7 +26,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     } else if args.exit_at_end || args.latest_by_key {
         builder = builder.stop_at_end();
     }
-    let mut reader = builder.build().await.about(&args.topic)?;
+    let mut reader = with_offset_hint(builder.build().await, &client, &args).await?;
     if let Start::Last(count) = from {
         go_back(&client, &mut reader, count).await.about(&args.topic)?;
     }
@@ -39,7 +39,31 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     let printed = watching_transactions(&client, &args, printing).await;
     printer.sink.write().await;
     printer.finish().await?;
-    printed.about(&args.topic)
+    with_offset_hint(printed, &client, &args).await
+}
+
+async fn with_offset_hint<T>(result: Result<T, ReadError>, client: &Client, args: &ConsumeArgs) -> Result<T, CliError> {
+    let hint = match result {
+        Err(ReadError::OutOfRange { offset, .. }) => offset_hint(offset, client, args).await,
+        _ => None,
+    };
+    result.about(&args.topic).map_err(|error| error.hinting(hint))
+}
+
+/// Explains a missing offset if the user has applied it to several partitions.
+async fn offset_hint(missing: Offset, client: &Client, args: &ConsumeArgs) -> Option<String> {
+    if args.partition.is_some() || args.start() != Some(Start::Position(Position::Offset(missing))) {
+        return None;
+    }
+    let described = client.admin().describe_topic(args.topic.as_str()).await.ok()?;
+    let partitions = described.topic.partitions.len();
+    if partitions == 1 {
+        return None;
+    }
+    Some(format!(
+        "the topic has {partitions} partitions: select one with --partition, or start all of them \
+         at a time, such as --offset -1h"
+    ))
 }
 
 /// Seeks to the last `count` records of each partition.

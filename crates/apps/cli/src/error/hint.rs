@@ -11,10 +11,18 @@ use crate::queue::QueueName;
 
 /// Adds to an error what the user probably meant. Asks the cluster for the names that it has.
 pub(crate) async fn with_hint(error: CliError, connect: &ConnectArgs) -> CliError {
-    match hint(&error, connect).await {
-        Some(hint) => CliError::Mistyped { source: Box::new(error), hint },
-        None => error,
-    }
+    let hint = hint(&error, connect).await;
+    error.hinting(hint)
+}
+
+/// Returns the hint for a command about queues that was given the name of a consumer group.
+pub(crate) fn consumer_group_hint(group: &str, topic: Option<&str>) -> String {
+    let group = shell_word(group);
+    let topic = topic.unwrap_or("TOPIC");
+    format!(
+        "{group} is a consumer group, not a queue: 'highwater group describe {group}' shows it, and \
+         'highwater group seek {group} --topic {topic} --to POSITION' makes it read records again"
+    )
 }
 
 async fn hint(error: &CliError, connect: &ConnectArgs) -> Option<String> {
@@ -35,6 +43,9 @@ async fn hint(error: &CliError, connect: &ConnectArgs) -> Option<String> {
             meant(group, &ask(connect, groups).await)
         }
         (ErrorCode::UnknownGroup, Subject::Queue(QueueName { topic, group, .. })) => {
+            if ask(connect, groups).await.contains(group) {
+                return Some(consumer_group_hint(group, Some(topic.as_str())));
+            }
             let found = ask(connect, queues).await.into_iter().filter(|queue| queue.topic == topic.as_str());
             meant(group, &found.map(|queue| queue.group).collect::<Vec<_>>())
         }

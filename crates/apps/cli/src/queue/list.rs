@@ -31,6 +31,13 @@ row! {
     }
 }
 
+impl QueueRow {
+    /// The messages of a dead-letter queue are counted as dead, so the table does not repeat them, like the console.
+    fn waiting(&self) -> Option<u64> {
+        if self.state.as_deref() == Some("dead-letters") { Some(0) } else { self.due }
+    }
+}
+
 /// Returns the queues of a topic, or of all topics, sorted by topic and group.
 pub(crate) async fn overview(admin: &Admin, topic: Option<&TopicName>) -> Result<Vec<QueueRow>, CliError> {
     let listed = admin.count_queues(topic.map(TopicName::as_str)).await;
@@ -52,7 +59,7 @@ impl Report for Vec<QueueRow> {
         ]);
         let rows = self.iter().map(|it| {
             let age = it.oldest_age_ms.map(rounded_duration);
-            (&it.name, &it.topic, &it.kind, it.due, it.delayed, it.leased, it.dead, it.workers, age, &it.state)
+            (&it.name, &it.topic, &it.kind, it.waiting(), it.delayed, it.leased, it.dead, it.workers, age, &it.state)
         });
         let all = table.keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows).render(page);
         let stuck: Vec<_> = self.iter().filter_map(|it| Some((&it.name, it.attention.as_ref()?))).collect();
@@ -63,5 +70,31 @@ impl Report for Vec<QueueRow> {
                 Table::new(["NEEDS ATTENTION", "REASON"]).wrap(["REASON"]).rows(stuck).render(page)
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_counts_the_messages_of_a_dead_letter_queue_once() {
+        let rows = vec![QueueRow {
+            name: "parked".into(),
+            kind: Some("amqp".into()),
+            vhost: None,
+            topic: "parked".into(),
+            group: "amqp".into(),
+            due: Some(4),
+            delayed: Some(0),
+            leased: Some(0),
+            dead: Some(4),
+            workers: Some(0),
+            oldest_age_ms: None,
+            state: Some("dead-letters".into()),
+            attention: None,
+        }];
+        let table = rows.table(Page::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(table.contains("amqp 0 0 0 4 0"), "{table}");
     }
 }

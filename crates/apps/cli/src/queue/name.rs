@@ -9,7 +9,7 @@ use highwater_service::queues::OWN_KIND;
 use highwater_types::{ErrorCode, TopicName};
 use serde_json::{Value, json};
 
-use crate::error::CliError;
+use crate::error::{CliError, consumer_group_hint};
 use crate::names_in_cluster;
 use crate::nearest::nearest;
 
@@ -53,6 +53,10 @@ impl QueueArg {
     }
 
     async fn hint(&self, admin: &Admin) -> String {
+        let groups = names_in_cluster::groups(admin.clone()).await.unwrap_or_default();
+        if groups.contains(&self.topic) {
+            return consumer_group_hint(&self.topic, None);
+        }
         let known = names_in_cluster::queues(admin.clone()).await.unwrap_or_default();
         let meant = nearest(&self.topic, known.iter().filter_map(|queue| queue.name.as_deref()));
         meant.map_or_else(

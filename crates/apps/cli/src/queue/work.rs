@@ -167,12 +167,10 @@ fn report_lost(message: &SettledMessage) {
 /// Returns the summary; counts of zero are left out.
 fn summary(stats: WorkerStats) -> String {
     let mut summary = format!("{} done", count(stats.acked, "message"));
-    for (number, what) in [
-        (stats.failed, "failed attempts"),
-        (stats.dead, "dead"),
-        (stats.released, "released"),
-        (stats.lost, "lost to other workers"),
-    ] {
+    if stats.failed > 0 {
+        summary.push_str(&format!(", {}", count(stats.failed, "failed attempt")));
+    }
+    for (number, what) in [(stats.dead, "dead"), (stats.released, "released"), (stats.lost, "lost to other workers")] {
         if number > 0 {
             summary.push_str(&format!(", {number} {what}"));
         }

@@ -12,6 +12,7 @@ mod inputs;
 mod leases;
 mod lifecycle;
 mod main_job;
+mod mistakes;
 mod nodes;
 mod operating;
 mod profiles;
