@@ -19,7 +19,6 @@ from test_together import fill_sets
 FETCH = 1
 OFFSET_FETCH = 9
 CONNECTIONS = 1_500
-LIST_TOPICS = "/highwater.v1.AdminService/ListTopics"
 
 
 def call_group(link, method, fields):
@@ -99,18 +98,32 @@ def test_large_fetches_hold_up_nobody(scene):
         assert scene.withstands("fetches", lambda: min(sizes_of_answers(links, 200))) > 7_000_000
 
 
-def test_thousands_of_lists_hold_up_nobody(large_group):
-    def list_topics(links):
-        os.kill(large_group.nodes.pid(), signal.SIGSTOP)
+def call_together(scene, connections, path, request):
+    """Let 250 calls on each of some connections arrive at once, and check that all of them are answered."""
+
+    def call(methods):
+        os.kill(scene.nodes.pid(), signal.SIGSTOP)
         try:
-            calls = [link.unary_unary(LIST_TOPICS).future(b"", metadata=login) for link in links for _ in range(250)]
+            calls = [method.future(request, metadata=login) for method in methods for _ in range(250)]
         finally:
-            os.kill(large_group.nodes.pid(), signal.SIGCONT)
+            os.kill(scene.nodes.pid(), signal.SIGCONT)
         return all(b"app-wide" in call.result() for call in calls)
 
     login = list(authorization(APP).items())
-    large_group.seconds_max = 2
     with contextlib.ExitStack() as stack:
-        links = [stack.enter_context(over_grpc.connect(large_group)) for _ in range(8)]
-        assert all(link.unary_unary(LIST_TOPICS)(b"", metadata=login) for link in links)
-        assert large_group.withstands("lists", lambda: list_topics(links))
+        methods = [stack.enter_context(over_grpc.connect(scene)).unary_unary(path) for _ in range(connections)]
+        assert all(method(request, metadata=login) for method in methods)
+        assert scene.withstands(path, lambda: call(methods)) is True
+
+
+def test_thousands_of_lists_hold_up_nobody(large_group):
+    large_group.seconds_max = 1
+    call_together(large_group, 8, "/highwater.v1.AdminService/ListTopics", b"")
+
+
+def test_thousands_of_descriptions_of_a_queue_take_little_memory(scene):
+    scene.ask("POST", "/v1/topics", {"name": "app-wide", "partitions": 16})
+    scene.ask("PUT", f"/v1/queues/app-wide/{APP}", {})
+    request = over_grpc.encode({"topic=1": "app-wide", "group=2": APP})
+    with scene.resident_within(100 << 20):
+        call_together(scene, 12, "/highwater.v1.OperatorService/DescribeQueueSetup", request)

@@ -26,8 +26,10 @@ pub(crate) enum Places {
     Assignments,
     /// Reads of logs, which have their places only while they run.
     Reads,
-    /// Requests without records, which also have their places only while they run.
+    /// Whole requests, which also have their places only while they run.
     Calls,
+    /// Operations that describe or manage something, of which each may ask every partition.
+    Management,
 }
 
 impl Places {
@@ -40,6 +42,7 @@ impl Places {
             Self::Assignments => user.part("assignments"),
             Self::Reads => user.part("reads"),
             Self::Calls => user.part("calls"),
+            Self::Management => user.part("management"),
         }
     }
 }
@@ -76,7 +79,7 @@ impl Service {
     pub(crate) async fn once_with_answer_place<T>(
         &self,
         kind: Places,
-        mut fetching: Pin<&mut impl Future<Output = Result<T>>>,
+        mut fetching: Pin<&mut (impl Future<Output = Result<T>> + ?Sized)>,
     ) -> Result<(T, Option<BytePermit>)> {
         if let Some(place) = self.answer_place(kind).await?
             && let Ok(answer) = timeout(PLACE_TIMEOUT, &mut fetching).await
@@ -84,6 +87,15 @@ impl Service {
             return Ok((answer?, Some(place)));
         }
         Ok((fetching.await?, None))
+    }
+
+    /// Does the same for an operation that describes or manages something, and gives the place back.
+    pub(crate) async fn with_management_place<T>(
+        &self,
+        work: Pin<&mut (dyn Future<Output = Result<T>> + Send + '_)>,
+    ) -> Result<T> {
+        let (answer, _place) = self.once_with_answer_place(Places::Management, work).await?;
+        Ok(answer)
     }
 
     /// Does the same for a list of messages, and keeps the place. If the list has given its place up and finds none free

@@ -7,6 +7,7 @@ mod signed;
 mod site;
 
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -219,11 +220,14 @@ impl Gate {
             decoded_body: Arc::clone(&decoded_body),
         });
         let body = body::decoded(&head.headers, body)?;
-        let response = match area {
-            Area::Management => management::answer(head, body, self.state.stage()).await?,
-            Area::Api => call(&self.api, head, body).await,
-            _ => call(&self.console, head, body).await,
-        };
+        let answer = pin!(async {
+            match area {
+                Area::Management => management::answer(head, body, self.state.stage()).await,
+                Area::Api => Ok(call(&self.api, head, body).await),
+                _ => Ok(call(&self.console, head, body).await),
+            }
+        });
+        let response = service.in_turn(answer).await?;
         body::within_budget(&self.context, service.holder(), response).await
     }
 

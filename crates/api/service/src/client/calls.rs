@@ -1,6 +1,6 @@
 //! The operations with one request and one answer of `highwater.v1`. The table `permissions::needs` says what each needs.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 
 use futures_util::future::BoxFuture;
 use highwater_proto::v1;
@@ -13,6 +13,22 @@ use crate::{Answer, Result};
 
 /// An estimate of the memory of an operation, which no budget counts while it runs.
 const CALL_BYTES: usize = 32 << 10;
+/// The operations that a program makes for each message. Many of them have to share one sync of the disk.
+const FOR_EACH_MESSAGE: [&str; 5] =
+    ["settle_messages", "commit_offsets", "publish_to_exchange", "reschedule_message", "cancel_message"];
+
+impl Client {
+    async fn run<T: Send>(
+        &self,
+        action: &str,
+        work: Pin<&mut (dyn Future<Output = Result<T>> + Send + '_)>,
+    ) -> Result<T> {
+        if FOR_EACH_MESSAGE.contains(&action) {
+            return self.0.unless_isolated(action, work).await;
+        }
+        self.0.unless_isolated(action, pin!(self.0.with_management_place(work))).await
+    }
+}
 
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
 /// would have an unknown outcome, and nothing here waits for long, unless the node is cut off from its cluster.
@@ -27,8 +43,12 @@ macro_rules! calls {
                         false => stringify!($name),
                     };
                     let grant = self.0.authorize_request(action, &request)?;
-                    let _running = self.0.reader_memory().overdraw(CALL_BYTES);
-                    grant.end(self.0.unless_isolated(stringify!($name), pin!(self.0.$name(request))).await)
+                    let work = pin!(async {
+                        let _running = self.0.reader_memory().overdraw(CALL_BYTES);
+                        // In a box, so that an operation takes no memory while it waits for its place.
+                        Box::pin(self.0.$name(request)).await
+                    });
+                    grant.end(self.run(stringify!($name), work).await)
                 })
             }
         )+}

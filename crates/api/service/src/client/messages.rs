@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
@@ -91,7 +92,7 @@ impl Client {
     pub fn summary(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
         Box::pin(async move {
             self.0.check_contact("summary")?;
-            Ok(self.0.summary(with_groups).await)
+            self.0.with_management_place(pin!(self.0.summary(with_groups).map(Ok))).await
         })
     }
 
@@ -99,7 +100,7 @@ impl Client {
     pub fn summary_of_counts(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
         Box::pin(async move {
             self.0.check_contact("summary_of_counts")?;
-            Ok(self.0.summary_of_counts(with_groups).await)
+            self.0.with_management_place(pin!(self.0.summary_of_counts(with_groups).map(Ok))).await
         })
     }
 
@@ -107,7 +108,7 @@ impl Client {
     pub fn summary_with_delays(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
         Box::pin(async move {
             self.0.check_contact("summary_with_delays")?;
-            Ok(self.0.summary_for_lists(with_groups, true).await)
+            self.0.with_management_place(pin!(self.0.summary_for_lists(with_groups, true).map(Ok))).await
         })
     }
 }

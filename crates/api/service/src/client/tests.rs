@@ -70,7 +70,7 @@ const FOR_EVERYBODY: [&str; 32] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 19] = [
+const NO_OPERATIONS: [&str; 20] = [
     "admit_decoded",
     "in_turn",
     "admit_waiting",

@@ -1,6 +1,8 @@
 //! The way through the gate for the front that shares this port. Its signatures cover the body, which is therefore read
 //! before the login.
 
+use std::pin::pin;
+
 use axum::body::Body;
 use axum::http::header;
 use axum::http::request::Parts;
@@ -79,11 +81,10 @@ impl Gate {
             size => Some(session.budget(Budget::ProduceRequests).acquire(size).await?),
         };
         drop(unverified);
-        Ok((
-            context.signed.answer(visitor.admit(&session, head).await?, head, &bytes, base_url),
-            permit,
-            session.holder().cloned(),
-        ))
+        let client = visitor.admit(&session, head).await?;
+        let answer = context.signed.answer(client.clone(), head, &bytes, base_url);
+        let in_turn = Box::pin(async move { client.in_turn(pin!(answer)).await });
+        Ok((in_turn, permit, session.holder().cloned()))
     }
 }
 
