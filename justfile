@@ -134,7 +134,7 @@ power-loss CUTS="50" SEED="1":
 dev:
     cargo run --locked --release -- dev
 
-# build the image "highwater" from a static binary that cargo builds on this machine; needs Docker, but no registry
+# build the image "highwater" from a binary that cargo builds on this machine; needs Docker, but no registry
 image TAG="highwater":
     deploy/image {{ TAG }}
 
