@@ -39,9 +39,11 @@ async def test_a_handler_runs_without_a_node(handler: Callable[[highwater.Messag
     assert await testing.handle_async(asynchronous, message) == expected
 
 
-def test_the_error_of_a_running_worker_reaches_the_test(client: highwater.Client) -> None:
+def test_the_error_of_a_worker_reaches_the_test(client: highwater.Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """It would be lost in the worker's thread."""
     worker = client.worker("missing", "billing")
+    # A worker that is stopped at once may end before it has read the refusal.
+    monkeypatch.setattr(worker, "stop", lambda: None)
     with pytest.raises(highwater.HighwaterError, match="UNKNOWN_TOPIC"), testing.running(worker, print):
         pass
 
