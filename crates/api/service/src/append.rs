@@ -130,7 +130,8 @@ impl LocalReplica {
         }
         let keyed = if self.topic.settings.is_compacted() { self.check_keys(service, &batch).await } else { Ok(()) };
         let rules = self.topic.settings.timestamps();
-        let Timed { batch, stamped_at } = match (timed(batch, rules, service.clock.candidates()).await, keyed) {
+        let times = service.clock.candidates().map(|time| time.plus_ms(service.clock.lead_ms()));
+        let Timed { batch, stamped_at } = match (timed(service.in_node_time(batch), rules, times).await, keyed) {
             (Err(untimely), Err(keyless)) => return Err(untimely.and(&keyless)),
             (timed, keyed) => keyed.and(timed)?,
         };

@@ -62,6 +62,7 @@ mod shortage;
 pub mod sqs;
 pub mod streams;
 pub mod summary;
+mod test_clock;
 mod timestamps;
 pub mod topics;
 pub mod topology;

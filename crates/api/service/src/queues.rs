@@ -57,7 +57,7 @@ pub(crate) use self::local::{
     Batches, Body, Download, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking,
 };
 pub(crate) use self::metrics::QueueSource;
-pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
+pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule, has_work_due};
 pub(crate) use self::names::listing;
 pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
 pub(crate) use self::partitions::CALLS_MAX;

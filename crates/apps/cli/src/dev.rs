@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use highwater_runtime::clock::Clock;
 use highwater_server::config::{Config, Sources};
 
 use self::node_settings::{is_free_for, node_settings};
@@ -17,6 +18,7 @@ use crate::error::CliError;
 use crate::logging::start_logging;
 use crate::node_args::{self, NodeArgs};
 use crate::serving::{NodeAddresses, addresses, run_nodes};
+use crate::test_clock;
 
 /// The default log filter of `dev`; the banner reports everything else.
 const QUIET: &str = "warn";
@@ -38,6 +40,9 @@ pub(crate) struct DevArgs {
     /// Run a cluster of this many nodes, 1, 3 or 5, all in this process
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = node_count)]
     nodes: u16,
+    /// Let tests move the clock with POST /v1/clock/advance; needs one node and an empty data directory
+    #[arg(long)]
+    test_clock: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -56,11 +61,15 @@ pub(crate) fn run(args: DevArgs) -> Result<(), CliError> {
     let filter = if is_chosen { &config.logging.filter } else { QUIET };
     start_logging(filter, config.logging.format)?;
     let data = config.data.dir.clone();
+    if args.test_clock {
+        test_clock::check_new_node(&data, args.nodes)?;
+    }
     check_data(&data, args.nodes, config.grpc.listen.port())?;
     let configs = if args.nodes == 1 { Ok(vec![config]) } else { load_several(&args.node, &config, args.nodes) };
     let configs = configs?;
     let socket = configs.first().and_then(socket_for_commands);
-    run_nodes(configs, move |nodes| banner(nodes, &data, &own_name(), socket.as_deref()))
+    let new_clock = if args.test_clock { Clock::for_tests } else { Clock::system };
+    run_nodes(configs, new_clock, move |nodes| banner(nodes, &data, &own_name(), socket.as_deref()))
 }
 
 /// Returns the node's socket if its port needs a certificate or a login, which the commands of the banner do not have.

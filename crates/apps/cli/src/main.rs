@@ -52,6 +52,7 @@ mod server;
 mod serving;
 mod signals;
 mod sink;
+mod test_clock;
 mod token;
 mod topic;
 mod transaction;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_runtime::clock::Clock;
 use highwater_server::Container;
 use highwater_server::config::{Config, Sources};
 
@@ -37,7 +38,7 @@ pub(crate) fn serve(config: Config) -> Result<(), CliError> {
     if let Some(warning) = container.as_ref().and_then(Container::warning) {
         print_line(warning)?;
     }
-    run_nodes(vec![config], move |nodes| {
+    run_nodes(vec![config], Clock::system, move |nodes| {
         let clients = addresses(nodes.iter().map(|node| node.clients));
         let http = addresses(nodes.iter().filter_map(|node| node.http));
         let next = container.map(|container| format!("\n{}", container.next_commands())).unwrap_or_default();

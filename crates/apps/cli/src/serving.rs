@@ -8,7 +8,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use futures_util::future::{TryFutureExt as _, select_all, try_join_all};
+use futures_util::future::{select_all, try_join_all};
+use highwater_broker::node::NodeOptions;
+use highwater_runtime::clock::Clock;
 use highwater_server::Server;
 use highwater_server::config::Config;
 
@@ -17,6 +19,7 @@ use crate::error::CliError;
 use crate::on_runtime_of;
 use crate::output::print_line;
 use crate::signals::Signals;
+use crate::test_clock;
 use crate::text::list;
 
 /// The addresses of a running node.
@@ -59,20 +62,27 @@ pub(crate) fn addresses(addresses: impl Iterator<Item = SocketAddr>) -> String {
 /// have stopped.
 pub(crate) fn run_nodes(
     configs: Vec<Config>,
+    new_clock: fn() -> Clock,
     banner: impl FnOnce(&[NodeAddresses]) -> String + Send + 'static,
 ) -> Result<(), CliError> {
+    for config in &configs {
+        test_clock::check_unmarked(&config.data.dir)?;
+    }
     let threads = configs.iter().map(|config| config.limits.threads).max().unwrap_or(1);
     // With two threads, a node that waits for its disk does not block the other nodes.
     let threads = if configs.len() > 1 { threads.max(2) } else { threads };
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    on_runtime_of(runtime.worker_threads(threads), serve(configs, banner))
+    on_runtime_of(runtime.worker_threads(threads), serve(configs, new_clock, banner))
 }
 
-async fn serve(configs: Vec<Config>, banner: impl FnOnce(&[NodeAddresses]) -> String) -> Result<(), CliError> {
+async fn serve(
+    configs: Vec<Config>,
+    new_clock: fn() -> Clock,
+    banner: impl FnOnce(&[NodeAddresses]) -> String,
+) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     // Started concurrently, because no node serves before a majority of them runs.
-    let starting = try_join_all(configs.into_iter().map(Server::start));
-    let starting = starting.map_err(|error| CliError::Start(Box::new(error)));
+    let starting = try_join_all(configs.into_iter().map(|config| start(config, new_clock())));
     let servers = signals.interrupt(starting).await?;
     let nodes: Vec<NodeAddresses> = servers.iter().map(NodeAddresses::of).collect();
     print_line(format_args!("{}\nready", banner(&nodes)))?;
@@ -83,6 +93,17 @@ async fn serve(configs: Vec<Config>, banner: impl FnOnce(&[NodeAddresses]) -> St
     }
     // Also returns the failure, if a node failed.
     signals.interrupt(stop(servers)).await
+}
+
+async fn start(config: Config, clock: Clock) -> Result<Server, CliError> {
+    let data = config.data.dir.clone();
+    let is_for_tests = clock.test_clock().is_some();
+    let started = Server::start_with(config, Box::new(|options| NodeOptions { clock, ..options })).await;
+    let server = started.map_err(|error| CliError::Start(Box::new(error)))?;
+    if is_for_tests {
+        test_clock::mark(&data).await?;
+    }
+    Ok(server)
 }
 
 /// Stops the nodes one after the other, so that each can hand over its partitions to the nodes that still run.

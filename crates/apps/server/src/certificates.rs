@@ -21,7 +21,7 @@ pub(crate) fn load(config: &Config) -> Result<Tls, TlsError> {
 pub(crate) fn use_clock(tls: &Tls, clock: Clock) {
     // A restarted node needs its certificates before any other node can confirm its time.
     tls.set_node_time(move || {
-        clock.error_ms().map(|_| clock.trusted()).or_else(|| clock.jump().map(|_| clock.own_time()))
+        clock.error_ms().map(|_| clock.real().trusted).or_else(|| clock.jump().map(|_| clock.own_time()))
     });
 }
 

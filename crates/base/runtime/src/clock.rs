@@ -7,6 +7,7 @@
 #![allow(clippy::disallowed_methods, reason = "this is the clock")]
 
 mod node_time;
+mod test_clock;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,6 +20,7 @@ use uuid::Uuid;
 
 pub use self::node_time::{Jump, Times};
 use self::node_time::{NodeTime, Reading, STEP_MS_MAX};
+pub use self::test_clock::{Advances, CatchUp, TestClock};
 
 /// The value of `decided_at` that no clock shows.
 const UNDECIDED: i64 = i64::MIN;
@@ -35,6 +37,7 @@ struct Inner {
     /// Only a trusted time is kept here.
     decided: AtomicI64,
     decided_at: AtomicI64,
+    test_clock: Option<Arc<TestClock>>,
 }
 
 #[derive(Debug)]
@@ -82,7 +85,12 @@ impl Source {
 impl Clock {
     /// Returns the machine's clock.
     pub fn system() -> Self {
-        Self::of(Source::System)
+        Self::of(Source::System, None)
+    }
+
+    /// Returns the machine's clock with a [`TestClock`], through which the test of an application moves the node's time.
+    pub fn for_tests() -> Self {
+        Self::of(Source::System, Some(Arc::new(TestClock::new())))
     }
 
     /// Returns a clock that stands at `start` until [`Clock::advance`] moves it. Its IDs are the same in every run.
@@ -95,12 +103,18 @@ impl Clock {
     /// Does the same for one of several simulated machines. Its IDs come from `seed`.
     pub fn simulated(seed: u64, start: Timestamp) -> Self {
         let (system, uptime) = (AtomicI64::new(start.as_ms()), AtomicI64::new(0));
-        Self::of(Source::Simulated { system, uptime, ids: AtomicU64::new(0), seed })
+        Self::of(Source::Simulated { system, uptime, ids: AtomicU64::new(0), seed }, None)
     }
 
-    fn of(source: Source) -> Self {
+    fn of(source: Source, test_clock: Option<Arc<TestClock>>) -> Self {
         let time = Mutex::new(NodeTime::new(source.read()));
-        Self(Arc::new(Inner { source, time, decided: AtomicI64::new(0), decided_at: AtomicI64::new(UNDECIDED) }))
+        Self(Arc::new(Inner {
+            source,
+            time,
+            decided: AtomicI64::new(0),
+            decided_at: AtomicI64::new(UNDECIDED),
+            test_clock,
+        }))
     }
 
     /// Returns the node's time: that of the system clock, unless that has just jumped or the other nodes disagree. A
@@ -116,6 +130,18 @@ impl Clock {
 
     /// Returns both times at one moment.
     pub fn times(&self) -> Times {
+        let real = self.real();
+        let Some(test_clock) = self.test_clock() else { return real };
+        let lead_ms = test_clock.lead_ms();
+        Times {
+            now: real.now.plus_ms(lead_ms),
+            trusted: real.trusted.plus_ms(lead_ms),
+            jumped_to: real.jumped_to.map(|to| to.plus_ms(lead_ms)),
+        }
+    }
+
+    /// Returns both times without the lead of a test clock, for credentials and for the sessions of clients.
+    pub fn real(&self) -> Times {
         let Inner { source, decided, decided_at, .. } = &*self.0;
         if decided_at.load(Ordering::Acquire) == source.system_ms() {
             return Times::agreed(Timestamp::from_ms(decided.load(Ordering::Relaxed)));
@@ -131,9 +157,10 @@ impl Clock {
     }
 
     /// Returns the node's time, and the other one that may be right: that of the system clock, or that without a jump
-    /// which the node follows. A date from another machine is accepted if it fits one of them.
+    /// which the node follows. A date from another machine is accepted if it fits one of them. Neither includes
+    /// the lead of a test clock.
     pub fn candidates(&self) -> [Timestamp; 2] {
-        let times = self.times();
+        let times = self.real();
         let other = if times.jumped_to.is_some() { times.trusted } else { self.machine() };
         [times.now, other]
     }
@@ -207,6 +234,27 @@ impl Clock {
     /// Returns the monotonic time, for deadlines and measured durations.
     pub fn instant(&self) -> Instant {
         Instant::now()
+    }
+
+    /// Returns the controls of a clock that was created by [`Clock::for_tests`].
+    pub fn test_clock(&self) -> Option<&TestClock> {
+        self.0.test_clock.as_deref()
+    }
+
+    /// Returns how far a test has moved the node's time ahead. A monotonic timer that stands for a time which users
+    /// see, such as a lease, has to add it.
+    pub fn lead(&self) -> Duration {
+        Duration::from_millis(self.lead_ms())
+    }
+
+    /// Returns the same in milliseconds.
+    pub fn lead_ms(&self) -> u64 {
+        self.test_clock().map_or(0, TestClock::lead_ms)
+    }
+
+    /// Returns the future advances of a test clock. The caller must keep polling them, because each waits for it.
+    pub fn advances(&self) -> Advances {
+        self.0.test_clock.as_ref().map(Advances::of).unwrap_or_default()
     }
 
     /// Lets time pass on a simulated machine. Has no effect on other clocks.

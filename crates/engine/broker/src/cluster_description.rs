@@ -187,7 +187,7 @@ impl ClusterDescription {
             usage: Usage::read()?,
             uptime_seconds: self.uptime().as_secs_f64(),
             process: usage::process_name(&self.clock).to_owned(),
-            certificate_seconds_left: self.tls.seconds_left(self.clock.now().as_ms() / 1_000),
+            certificate_seconds_left: self.tls.seconds_left(self.clock.real().now.as_ms() / 1_000),
             is_isolated: self.peers.contact() == Contact::Isolated,
             relays: self.peers.relays(RELAY_AGE_MIN),
             audit_failure: self.audit_failure().clone(),

@@ -1,6 +1,7 @@
 //! The HTTP API under `/v1`. One list gives both the routes and their specification.
 #![allow(unused_qualifications, reason = "in the code that utoipa generates")]
 
+mod clock;
 mod connections;
 mod dead;
 mod events;
@@ -75,6 +76,7 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(webhooks::list_webhook_calls))
         .routes(routes!(webhooks::test_webhook))
         .routes(routes!(webhooks::rotate_webhook_secret))
+        .routes(routes!(clock::advance_clock))
         .routes(routes!(specification))
 }
 

@@ -5,7 +5,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_types::Operation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
-use highwater_types::{NodeId, PartitionId, TopicId, TopicPartition};
+use highwater_types::{NodeId, PartitionId, Timestamp, TopicId, TopicPartition};
 
 use super::Client;
 use crate::topics::{
@@ -36,6 +36,14 @@ impl Client {
             let invalid = || ApiError::invalid("the key of a share coordinator must be GROUP:TOPIC_ID:PARTITION");
             let at = partition_of_share_key(key).ok_or_else(invalid)?;
             Ok(self.partition_leaders(vec![at]).await.get(&at).map(|(leader, _)| *leader))
+        })
+    }
+
+    /// Moves the clock of a node for tests ahead, and returns the new time when the node has caught up.
+    pub fn advance_clock(&self, by_ms: u64) -> BoxFuture<'_, Result<Timestamp>> {
+        Box::pin(async move {
+            let grant = self.0.authorize("advance_clock", &[Access::cluster(Alter)], &|| format!("by {by_ms} ms"))?;
+            grant.end(self.0.advance_clock(by_ms).await)
         })
     }
 

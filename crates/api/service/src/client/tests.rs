@@ -205,7 +205,8 @@ const TOPICS: [Row; 21] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 41] = rows! { id;
+const CLUSTER: [Row; 42] = rows! { id;
+    advance_clock(1);
     user_limits() sync;
     close_managed_client(Default::default());
     has_policies() sync;

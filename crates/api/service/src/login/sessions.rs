@@ -36,7 +36,7 @@ impl Shared {
             Proof::AccessKey(_) => return None,
         };
         let lifetime = self.lifetime(login).unwrap_or(SESSION_LIFETIME).min(SESSION_LIFETIME);
-        let expires_at_ms = self.clock.now().plus_ms(u64::try_from(lifetime.as_millis()).ok()?).as_ms();
+        let expires_at_ms = self.clock.real().now.plus_ms(u64::try_from(lifetime.as_millis()).ok()?).as_ms();
         let session = ConsoleSession { user: name.to_string(), password_id, token, expires_at_ms };
         let content = BASE64_URL_SAFE_NO_PAD.encode(serde_json::to_vec(&session).ok()?);
         Some(format!("{content}.{}", self.session_signature(&content)))
@@ -53,7 +53,7 @@ impl Shared {
         let by = session.password_id.map(Proof::Password).or(session.token.map(Proof::Token));
         let login = Login::User { name: session.user.into(), by: by.unwrap_or(Proof::External(Some(expires_at))) };
         // A session that a clock far ahead has begun would otherwise last for as long as that was wrong.
-        let left = Duration::from_millis(expires_at.ms_since(self.clock.now()));
+        let left = Duration::from_millis(expires_at.ms_since(self.clock.real().now));
         let is_current = !left.is_zero() && left <= SESSION_LIFETIME + CLOCK_SKEW_MAX;
         (is_current && self.is_valid(&login, &self.router.image())).then_some(login)
     }

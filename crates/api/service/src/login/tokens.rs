@@ -81,14 +81,14 @@ impl Service {
     /// Returns the login of a token of the cluster.
     pub(super) fn login_with_own_token(&self, token: &str, image: &MetadataImage) -> Option<Login> {
         let digest = token.starts_with(PREFIX).then(|| digest(token))?;
-        let token = image.token(&digest).filter(|token| token.is_valid_at(self.clock.now()))?;
+        let token = image.token(&digest).filter(|token| token.is_valid_at(self.clock.real().now))?;
         Some(Login::User { name: token.user.as_str().into(), by: Proof::Token(digest) })
     }
 
     /// Returns the end of a lifetime that begins now. `kind` names what has it.
     pub(super) fn expiry(&self, kind: &str, lifetime_ms: Option<i64>) -> Result<Option<Timestamp>> {
         match lifetime_ms.map(u64::try_from) {
-            Some(Ok(lifetime)) if lifetime > 0 => Ok(Some(self.clock.now().plus_ms(lifetime))),
+            Some(Ok(lifetime)) if lifetime > 0 => Ok(Some(self.clock.real().now.plus_ms(lifetime))),
             Some(_) => Err(ApiError::invalid(format!("{kind} lifetime must be at least 1 ms"))),
             None => Ok(None),
         }

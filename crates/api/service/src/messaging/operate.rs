@@ -165,6 +165,18 @@ impl Service {
         let status = answer.map_err(|refusal| ApiError::new(ErrorCode::OutcomeUnknown, refusal.text))?.status;
         Ok(if is_dry_run { status.stalled } else { status.ready })
     }
+
+    /// Lets the host of each queue look at its deadlines, and waits until the dead letters have left.
+    pub(crate) async fn await_hosts(&self) {
+        let queues: Vec<_> = self.router.image().topology().queues().cloned().collect();
+        for queue in queues {
+            if queue.options.kind != QueueKind::Stream {
+                let mut links = Links::new(self.as_node(), String::new());
+                // The queue may have expired, and one that has stopped has no deadlines.
+                let _gone = call(&mut links, &queue, Call::Drain {}).await;
+            }
+        }
+    }
 }
 
 /// Calls the host of a queue that is not a stream.

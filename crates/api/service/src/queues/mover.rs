@@ -17,7 +17,7 @@ use std::task::{Context, Poll};
 
 use highwater_broker::planted::{Bug, is_planted};
 use highwater_groups::deletion::{Cause, waits_for};
-use highwater_groups::queue::{DeathCause, Entry, EntryState};
+use highwater_groups::queue::{self as engine, DeathCause, Entry, EntryState, LeaseTable};
 use highwater_routing::message::{DeathReason, Message};
 use highwater_runtime::admission::ByteBudget;
 use highwater_types::{Holes, LogIndex, Offset, Timestamp};
@@ -57,6 +57,12 @@ struct Routed {
     /// True once some target has stored it.
     is_stored: bool,
     size: usize,
+}
+
+/// Returns whether a queue group has a deadline to handle, or a decision that is not stored yet.
+pub(crate) fn has_work_due(leases: &LeaseTable, queue: &engine::Queue, context: &engine::Context) -> bool {
+    leases.stats(queue, context, &Holes::default()).settling > 0
+        || leases.next_deadline(queue, context).is_some_and(|due| due <= context.now)
 }
 
 pub(crate) struct Mover {
@@ -168,8 +174,7 @@ impl Mover {
         let routed = Arc::clone(&self.routed);
         let has_more = self.queue.inspect(move |leases, queue, context| {
             queue.dead(from(Offset::ZERO)).any(|(offset, _)| !routed.contains_key(&offset))
-                || leases.stats(queue, context, &Holes::default()).settling > 0
-                || leases.next_deadline(queue, context).is_some_and(|due| due <= context.now)
+                || has_work_due(leases, queue, context)
         });
         Ok(self.has_backlog() || has_more.await?)
     }

@@ -21,7 +21,7 @@ impl CertificateSource {
     }
 
     fn families(&self) -> Vec<Family> {
-        let left = self.tls.seconds_left(self.clock.now().as_ms() / 1_000);
+        let left = self.tls.seconds_left(self.clock.real().now.as_ms() / 1_000);
         let help = "Days until the node's certificate expires; negative afterwards";
         left.map(|seconds| Family::gauge("certificate_days_left", help).of(seconds as f64 / DAY_SECONDS))
             .into_iter()

@@ -24,6 +24,7 @@ fn body_of(operation: &str) -> Value {
         "commit_offsets" => json!({"topic": TOPIC, "partition": 0, "offset": 0}),
         "seek_group" => json!({"topic": TOPIC, "to": "start"}),
         "set_history" => json!({"keep": "1d"}),
+        "advance_clock" => json!({"by": "1s"}),
         "replay" => json!({"from": "start"}),
         "set_webhook" => json!({"topic": TOPIC, "group": GROUP, "url": "none"}),
         _ => json!({}),

@@ -122,6 +122,15 @@ impl ValidBatch {
         self.with_header(header)
     }
 
+    /// Returns a copy of the batch in which the timestamp of each record is later by `ms`.
+    #[must_use]
+    pub fn later_by(self, ms: u64) -> Self {
+        let base_timestamp = self.header.base_timestamp.plus_ms(ms);
+        let max_timestamp = self.header.max_timestamp.plus_ms(ms);
+        let header = BatchHeader { base_timestamp, max_timestamp, ..self.header };
+        self.with_header(header)
+    }
+
     /// Returns a copy of the batch as a part of a producer's transaction.
     #[must_use]
     pub fn in_transaction(self, producer: ProducerStamp) -> Self {

@@ -86,7 +86,7 @@ impl Decider for TransactionalIds {
         let id = request.id.clone();
         let known = state.statuses.all().get(&id).map(Arc::as_ref);
         let Decision { status, answer } =
-            state.statuses.decide(&id, &request.command, self.clock.trusted(), self.shortage.state());
+            state.statuses.decide(&id, &request.command, self.clock.real().trusted, self.shortage.state());
         let waits = answer == Err(TransactionError::Concurrent);
         // An answer that depends on a record in flight follows a copy of that record.
         let is_in_flight = || self.image.lock().transactional_ids().get(&id).map(Arc::as_ref) != known;
@@ -111,7 +111,7 @@ impl Decider for TransactionalIds {
 
     fn tick(&mut self, state: &mut State, batch: &mut Batch<Self>) {
         let instant = self.clock.instant();
-        let now = self.clock.trusted();
+        let now = self.clock.real().trusted;
         state.next_tick = instant + TICK;
         for (_, request) in state.waiting.extract_if(.., |(since, _)| *since + TICK <= instant) {
             let refused = Decided { answer: Err(TransactionError::Concurrent), is_committed: false };

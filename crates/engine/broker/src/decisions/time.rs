@@ -30,6 +30,16 @@ impl TaskClock {
         self.started + Duration::from_millis(moment.get()).min(self.passed() + wait_max)
     }
 
+    /// Returns the moment for leases and back-offs. A test clock moves these, but not the sessions of a group's members.
+    pub(crate) fn moment_with_lead(&self) -> Moment {
+        self.moment().plus_ms(self.clock.lead_ms())
+    }
+
+    /// Does what [`Self::instant_of`] does, for a moment that includes the lead.
+    pub(crate) fn instant_without_lead(&self, moment: Moment, wait_max: Duration) -> Instant {
+        self.instant_of(Moment::new(moment.get().saturating_sub(self.clock.lead_ms())), wait_max)
+    }
+
     fn passed(&self) -> Duration {
         self.clock.instant().duration_since(self.started)
     }

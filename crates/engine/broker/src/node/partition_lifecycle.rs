@@ -137,6 +137,7 @@ pub(super) struct PartitionLifecycle<G> {
     pub(super) failures: Failures,
     /// The pause between two rounds of maintenance.
     pub(super) pause: Duration,
+    pub(super) clock: Clock,
     /// Set if this replica bootstraps the Raft group when no other one does.
     pub(super) fallback: Option<FallbackBootstrap>,
     pub(super) withdrawals: Withdrawals,
@@ -188,15 +189,22 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
         let mut is_bootstrapped = false;
         let mut woken = None;
         let mut deferrals = CHECKPOINT_DEFERRALS;
+        let mut advances = self.clock.advances();
         loop {
             let maintenance = async {
-                until_due(&mut ticks, &mut woken).await;
+                let catch_up = tokio::select! {
+                    biased;
+                    catch_up = advances.next() => Some(catch_up),
+                    () = until_due(&mut ticks, &mut woken) => None,
+                };
                 if *is_postponed.borrow() {
                     return Ok(());
                 }
                 let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
                 let state = log.state();
                 let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
+                // The test that has moved the clock waits for retention, and needs no checkpoint.
+                let defers = defers || catch_up.is_some();
                 let is_idle = !defers && place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
                 deferrals = deferrals.saturating_sub(1);
                 // On the heap, like the shutdown, so that an idle partition does not hold its memory.

@@ -242,7 +242,7 @@ impl Decider for QueueGroups {
         let due = |(name, group): (&GroupId, &ActiveGroup)| {
             let deadline =
                 image.queue(name).and_then(|queue| group.leases.next_deadline(queue, &self.seen_by(queue, context)));
-            let deadline = deadline.map(|deadline| self.time.instant_of(deadline, TICK_WAIT_MAX));
+            let deadline = deadline.map(|deadline| self.time.instant_without_lead(deadline, TICK_WAIT_MAX));
             deadline.into_iter().chain(group.next_wake()).min()
         };
         state.groups.iter().filter_map(due).min()
@@ -456,7 +456,7 @@ impl QueueGroups {
     pub(super) fn context(&self) -> Context {
         let Times { now: wall, trusted, jumped_to } = self.time.clock.times();
         Context {
-            now: self.time.moment(),
+            now: self.time.moment_with_lead(),
             wall,
             trusted,
             jumped_to,

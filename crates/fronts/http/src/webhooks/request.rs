@@ -4,10 +4,10 @@ use axum::http::request::Builder;
 use axum::http::{self, HeaderName, HeaderValue, Request, Uri, header};
 use bytes::Bytes;
 use highwater_proto::v1;
+use highwater_runtime::clock::Clock;
 use highwater_service::TRACEPARENT;
 use highwater_service::sqs::calls::CallTerms;
 use highwater_service::webhooks::Webhook;
-use highwater_types::Timestamp;
 use http_body_util::Full;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_encode};
 
@@ -45,14 +45,14 @@ pub(super) struct Message<'a> {
 }
 
 impl Call<'_> {
-    pub(super) fn request(&self, uri: Uri, now: Timestamp) -> Result<Request<Full<Bytes>>, http::Error> {
+    pub(super) fn request(&self, uri: Uri, clock: &Clock) -> Result<Request<Full<Bytes>>, http::Error> {
         let body = match self.message {
             Some(message) => message.record.value.clone().unwrap_or_default(),
             None => serde_json::json!({"type": "highwater.test", "webhook": self.webhook.name}).to_string().into(),
         };
         let request = match self.message.and_then(|message| message.terms) {
             Some(terms) => as_from_sns(Request::post(uri), terms),
-            None => self.signed(Request::post(uri), &body, now),
+            None => self.signed(Request::post(uri), &body, clock),
         };
         // The library omits the length of an empty body, which some servers answer with 411.
         let mut request = request.header(header::CONTENT_LENGTH, body.len()).body(Full::new(body))?;
@@ -64,13 +64,13 @@ impl Call<'_> {
         Ok(request)
     }
 
-    fn signed(&self, request: Builder, body: &[u8], now: Timestamp) -> Builder {
+    fn signed(&self, request: Builder, body: &[u8], clock: &Clock) -> Builder {
         let Self { webhook, id, .. } = self;
         let request = match self.message {
             Some(message) => message.describe(request),
             None => request.header(CONTENT_TYPE, value::JSON).header("highwater-test", "true"),
         };
-        let (seconds, signatures) = signature::sign(webhook, id, now, body);
+        let (seconds, signatures) = signature::sign(webhook, id, clock, body);
         request
             .header(header::USER_AGENT, concat!("Highwater/", env!("CARGO_PKG_VERSION")))
             .header("webhook-id", id)

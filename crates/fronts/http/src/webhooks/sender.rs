@@ -67,7 +67,7 @@ impl Sender {
 
     async fn exchange(&self, call: &Call<'_>) -> Result<Response, Failure> {
         let connections = self.connections.get_or_try_init(|| connections(self.destinations.clone())).await?;
-        let request = call.request(self.destinations.parse(&call.webhook.url)?, self.clock.now())?;
+        let request = call.request(self.destinations.parse(&call.webhook.url)?, &self.clock)?;
         let limit = Duration::from_millis(call.timeout_ms);
         let Ok(answer) = timeout(limit, connections.request(request)).await else {
             let is_cut = call.timeout_ms < call.webhook.timeout_ms;
@@ -77,7 +77,7 @@ impl Sender {
         let (head, body) = answer?.into_parts();
         let body = timeout(ANSWER_TIMEOUT, Limited::new(body, ANSWER_BYTES_MAX).collect()).await;
         let body = body.ok().and_then(Result::ok).unwrap_or_default().to_bytes();
-        Ok(Response::of(&head, &body, call.webhook, self.clock.now()))
+        Ok(Response::of(&head, &body, call.webhook, self.clock.real().now))
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn list(mut call: Call, context: &Context) -> Result<Writer, Ma
     let listed = context.client.list_coordinated_transactions(pattern).await.map_err(rejected);
     let code = code_of(&listed);
     let mut found = listed.unwrap_or_default();
-    let now_ms = context.client.clock().trusted().as_ms();
+    let now_ms = context.client.clock().real().trusted.as_ms();
     found.retain(|one| {
         (states.is_empty() || states.contains(&one.state))
             && (producers.is_empty() || producers.contains(&one.producer_id))

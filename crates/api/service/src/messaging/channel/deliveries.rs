@@ -275,7 +275,7 @@ impl Channel {
         if needs_ack {
             self.await_ack(tag, Origin::Queue(address, item.offset, item.consumer));
             if let Some(ms) = self.consumers.get(&item.consumer).and_then(|it| it.timeout_ms).or(item.timeout_ms) {
-                self.timeouts.start(tag, self.service.clock.instant(), ms);
+                self.timeouts.start(tag, &self.service.clock, ms);
             }
         } else {
             self.links.settle(address, Verdict::Ack, vec![item.offset]);

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_routing::misuse::Misuse;
+use highwater_runtime::clock::{Advances, Clock};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::deliveries::Origin;
@@ -16,18 +17,24 @@ use crate::messaging::protocol::NO_CONSUMER;
 
 #[derive(Debug, Default)]
 pub(super) struct Timeouts {
-    /// The deadlines of unacked messages by their tags, each with its timeout in milliseconds.
+    /// The deadlines of unacked messages by their tags, each with its timeout in milliseconds. They include the lead
+    /// of a test clock, which the timer does not.
     deadlines: BTreeMap<u64, (Instant, u64)>,
     /// Ends no later than the first of them. An ack does not move it.
     timer: Option<Pin<Box<Sleep>>>,
+    /// Listens only while there is a timer.
+    advances: Advances,
     /// The last tag whose message was taken back. Its client may still settle it, and those before it.
     pub(super) last_expired: u64,
 }
 
 impl Timeouts {
-    pub(super) fn start(&mut self, tag: u64, now: Instant, ms: u64) {
-        let Some(deadline) = now.checked_add(Duration::from_millis(ms)) else { return };
-        self.deadlines.insert(tag, (deadline, ms));
+    pub(super) fn start(&mut self, tag: u64, clock: &Clock, ms: u64) {
+        let Some(deadline) = clock.instant().checked_add(Duration::from_millis(ms)) else { return };
+        self.deadlines.insert(tag, (deadline + clock.lead(), ms));
+        if self.timer.is_none() {
+            self.advances = clock.advances();
+        }
         if self.timer.as_ref().is_none_or(|timer| deadline < timer.deadline()) {
             self.timer = Some(Box::pin(sleep_until(deadline)));
         }
@@ -38,10 +45,13 @@ impl Timeouts {
     }
 
     /// Returns the tags whose time has passed, with their timeouts.
-    fn take_expired(&mut self, now: Instant) -> Vec<(u64, u64)> {
-        let expired = self.deadlines.extract_if(.., |_, (deadline, _)| *deadline <= now);
+    fn take_expired(&mut self, now: Instant, lead: Duration) -> Vec<(u64, u64)> {
+        let expired = self.deadlines.extract_if(.., |_, (deadline, _)| *deadline <= now + lead);
         let expired = expired.map(|(tag, (_, ms))| (tag, ms)).collect();
-        self.timer = self.deadlines.values().min().map(|(first, _)| Box::pin(sleep_until(*first)));
+        self.timer = self.deadlines.values().min().map(|(first, _)| Box::pin(sleep_until(*first - lead)));
+        if self.timer.is_none() {
+            self.advances = Advances::default();
+        }
         expired
     }
 }
@@ -50,9 +60,16 @@ impl Channel {
     /// Is ready when it has looked for expired messages.
     pub(super) fn poll_timeouts(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(timer) = &mut self.timeouts.timer else { return Poll::Pending };
-        ready!(timer.as_mut().poll(context));
-        let (now, mut returned) = (self.service.clock.instant().max(timer.deadline()), Vec::new());
-        for (tag, ms) in self.timeouts.take_expired(now) {
+        let catch_up = self.timeouts.advances.poll_next(context);
+        let now = if timer.as_mut().poll(context).is_ready() {
+            self.service.clock.instant().max(timer.deadline())
+        } else if catch_up.is_ready() {
+            self.service.clock.instant()
+        } else {
+            return Poll::Pending;
+        };
+        let mut returned = Vec::new();
+        for (tag, ms) in self.timeouts.take_expired(now, self.service.clock.lead()) {
             self.timeouts.last_expired = self.timeouts.last_expired.max(tag);
             let origin = self.deliveries.unacked.remove(&tag);
             self.report_timeout(origin, ms);

@@ -74,7 +74,7 @@ impl<'a> QueueHost<'a> {
             consumers: Consumers::new(queue.options.is_single_active),
             settlements: Settlements::default(),
             sizes: Sizes::new(&queue.options),
-            lifetime: Lifetime::new(now),
+            lifetime: Lifetime::new(now, service.clock.lead()),
             calls: Vec::new(),
             inherited_end,
             claims_until,
@@ -154,6 +154,7 @@ impl<'a> QueueHost<'a> {
     /// Takes the requests, and returns the publications among them.
     async fn take_requests(&mut self) -> Result<Vec<Incoming>> {
         let (requests, mut incoming) = (self.links.take_requests(), Vec::new());
+        self.lifetime.follow_lead(self.service.clock.lead());
         // In this order, so that a request finds every policy that was answered before it was sent.
         if let Some(queue) = self.changed_queue() {
             Box::pin(self.follow(queue)).await?;
@@ -189,6 +190,8 @@ impl<'a> QueueHost<'a> {
             Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
             Call::Leave {} => self.leave(link),
             Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
+            // A test does not wait for the next attempt at a deletion that dead letters have held up.
+            Call::Drain {} if self.service.clock.test_clock().is_some() => self.lifetime.deletes_from = self.now,
             Call::Status { is_use: false } | Call::Purge {} | Call::CheckOthers {} | Call::Drain {} => {}
         }
         self.calls.push((link, call, self.now));

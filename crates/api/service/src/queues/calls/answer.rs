@@ -115,7 +115,8 @@ impl Leader<'_> {
         let taken = self.queue.confirm(taking).await?;
         if let Some(id) = take.repeat_id.as_ref().filter(|_| !taken.leases.is_empty()) {
             let given = (taken.leases.clone(), records.bytes);
-            self.service.repeats.note(self.replica.topic.id, id, given, self.service.clock.instant());
+            let now = self.service.clock.instant() + self.service.clock.lead();
+            self.service.repeats.note(self.replica.topic.id, id, given, now);
         }
         let reply = self.reply_of(taken, records, &terms);
         if reply.deliveries.is_empty()
@@ -131,7 +132,8 @@ impl Leader<'_> {
 
     /// Answers a repeated request with those of its messages that it still has, and begins their leases anew.
     async fn repeat(&self, id: &str, take: &Take) -> Result<Option<Reply>> {
-        let (topic, now) = (&self.replica.topic, self.service.clock.instant());
+        let topic = &self.replica.topic;
+        let now = self.service.clock.instant() + self.service.clock.lead();
         let Some(given) = self.service.repeats.get(topic.id, id, now) else { return Ok(None) };
         if given.bytes > take.bytes_max {
             return Ok(Some(Reply { next_bytes: given.bytes, ..Reply::default() }));

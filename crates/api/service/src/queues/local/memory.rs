@@ -55,7 +55,14 @@ impl MemoryQueue {
         let (group, worker, mut image) = (GroupId::new(name)?, WorkerId::new(name)?, QueuesImage::default());
         image.replay(&QueueRecord::create(group.clone(), config, Offset::ZERO)?);
         let Times { now: wall, trusted, jumped_to } = clock.times();
-        let context = Context { now: Moment::new(0), wall, trusted, jumped_to, log_end: Offset::ZERO, memory: SUPPLY };
+        let context = Context {
+            now: Moment::new(clock.lead_ms()),
+            wall,
+            trusted,
+            jumped_to,
+            log_end: Offset::ZERO,
+            memory: SUPPLY,
+        };
         let memory = Self(Arc::new(Mutex::new(Memory {
             clock: clock.clone(),
             group: group.clone(),
@@ -124,7 +131,9 @@ impl Memory {
             let now = self.context().now;
             if deadline > now {
                 let due = deadline.min(now.plus_ms(TICK_MS_MAX));
-                self.timer.as_mut().reset(self.started + Duration::from_millis(due.get()));
+                self.timer
+                    .as_mut()
+                    .reset(self.started + Duration::from_millis(due.get()).saturating_sub(self.clock.lead()));
                 if self.timer.as_mut().poll(task).is_pending() {
                     break;
                 }
@@ -156,7 +165,7 @@ impl Memory {
 
     fn context(&self) -> Context {
         let elapsed = self.clock.instant().duration_since(self.started).as_millis();
-        let now = Moment::new(u64::try_from(elapsed).unwrap_or(0));
+        let now = Moment::new(u64::try_from(elapsed).unwrap_or(0)).plus_ms(self.clock.lead_ms());
         let Times { now: wall, trusted, jumped_to } = self.clock.times();
         Context { now, wall, trusted, jumped_to, log_end: self.end, memory: SUPPLY }
     }

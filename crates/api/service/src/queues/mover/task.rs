@@ -48,6 +48,18 @@ impl Service {
         }
     }
 
+    /// Does the same for all queues of SQS.
+    pub(crate) async fn await_movers(&self) {
+        let sources: Vec<_> = self.router.image().sqs_queues().cloned().collect();
+        for source in sources {
+            if let Some(partition) = self.router.open_partition(partition_of(&source))
+                && let Ok(queue) = LocalQueue::of_node(partition, SQS_GROUP)
+            {
+                self.await_mover(&Declared::Sqs(source), &queue).await;
+            }
+        }
+    }
+
     /// Returns whether the dead letters of a queue have to wait for their target.
     pub(in crate::queues) fn is_mover_late(&self, topic: TopicId) -> bool {
         locked(&self.movers.0).get(&topic).is_some_and(|(began, _)| *began + CHECK_INTERVAL <= self.clock.instant())

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_types::PartitionId;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{Log, expiry};
 use crate::Service;
@@ -16,8 +16,9 @@ const NOTE_TIMEOUT: Duration = Duration::from_secs(1);
 impl Service {
     /// Deletes the expired streams, and with a bucket notes the last ids of the others.
     pub(crate) async fn sweep_streams(self) {
+        let mut advances = self.clock.advances();
         loop {
-            sleep(INTERVAL).await;
+            let _catch_up = timeout(INTERVAL, advances.next()).await;
             let image = self.router.image();
             for topic in
                 image.topics().filter(|topic| topic.settings.stream_name().is_some() && topic.as_copy().is_none())

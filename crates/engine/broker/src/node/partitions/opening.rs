@@ -246,6 +246,7 @@ impl Partitions {
             images: self.spec.images.clone(),
             failures: self.spec.failures.clone(),
             pause: self.spec.maintenance_pause,
+            clock: self.spec.clock.clone(),
             fallback,
         };
         self.spec.failures.spawn_vital(task, "partition", lifecycle.run(task.requested()));

@@ -33,7 +33,7 @@ impl Page for Tokens {
                 @if users.is_empty() { " " a href=(Section::Users.path()) { "Create a user" } " first." }
             },
         };
-        let now_ms = visit.client.clock().now().as_ms();
+        let now_ms = visit.client.clock().real().now.as_ms();
         let body = html! {
             @if may_change && !users.is_empty() {
                 (folded_form::<CreateToken>(visit, "Create a token", &[], html! {

@@ -16,13 +16,15 @@ pub(super) struct Lifetime {
     has_consumers: bool,
     had_consumers: bool,
     /// The earliest time for a deletion, after one has failed or had to wait.
-    deletes_from: Instant,
+    pub(super) deletes_from: Instant,
     /// The end of the messages when the deletion became due, with the last use before that.
     end_when_due: Option<(Offset, Instant)>,
+    /// The lead of a test clock that `used_at` allows for.
+    lead: Duration,
 }
 
 impl Lifetime {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(super) const fn new(now: Instant, lead: Duration) -> Self {
         Self {
             used_at: now,
             alone_since: None,
@@ -30,6 +32,15 @@ impl Lifetime {
             had_consumers: false,
             deletes_from: now,
             end_when_due: None,
+            lead,
+        }
+    }
+
+    /// Counts the time by which a test has moved the clock as time without use.
+    pub(super) fn follow_lead(&mut self, lead: Duration) {
+        if lead > self.lead {
+            self.used_at = self.used_at.checked_sub(lead.saturating_sub(self.lead)).unwrap_or(self.used_at);
+            self.lead = lead;
         }
     }
 }

@@ -1,0 +1,91 @@
+//! Moves the clock of `highwater dev --test-clock`, and waits for what that makes due (`docs/adr/184`).
+//!
+//! Owns: the order in which the parts of the node catch up, and the timestamps of clients, whose clocks do not move.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use highwater_broker::queues::QueueHandle;
+use highwater_groups::queue::GroupId;
+use highwater_runtime::clock::TestClock;
+use highwater_types::batch::ValidBatch;
+use highwater_types::{ErrorCode, Timestamp};
+use tokio::time::{sleep, timeout};
+
+use crate::login::Login;
+use crate::queues::has_work_due;
+use crate::{ApiError, Result, Service};
+
+/// The longest wait for the node to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between two looks at a queue group that has work left.
+const LOOK_PAUSE: Duration = Duration::from_millis(1);
+/// The number of partitions that are awaited at once.
+const PARTITIONS_AT_ONCE: usize = 64;
+/// A timestamp within this distance of the real time is a client's current time, and not a date that it has chosen.
+const CURRENT_MS_MAX: u64 = 60_000;
+
+impl Service {
+    /// Moves the node's time ahead, and returns the new time when the node has caught up.
+    pub(crate) async fn advance_clock(&self, by_ms: u64) -> Result<Timestamp> {
+        let Some(clock) = self.clock.test_clock() else {
+            let message = "this node's clock cannot be moved; start a node for tests with 'highwater dev --test-clock'";
+            return Err(ApiError::new(ErrorCode::Unsupported, message));
+        };
+        let Ok(advanced) = timeout(CATCH_UP_TIMEOUT, self.as_node().advance_and_catch_up(clock, by_ms)).await else {
+            let message = format!(
+                "the node did not catch up with its clock within {CATCH_UP_TIMEOUT:?}; see 'highwater cluster health', \
+                 and advance by 0s to wait again and to see the node's time"
+            );
+            return Err(ApiError::new(ErrorCode::OutcomeUnknown, message));
+        };
+        advanced.map(|()| self.clock.now())
+    }
+
+    async fn advance_and_catch_up(&self, clock: &TestClock, by_ms: u64) -> Result<()> {
+        // Work that is under way, such as a dead letter on its way to a retry queue, belongs before the advance.
+        self.catch_up_queues().await;
+        if !clock.advance(by_ms) {
+            return Err(ApiError::invalid("the clock can be at most 100 years ahead; advance it by less"));
+        }
+        // Expired messages become dead letters before retention can delete their records.
+        self.catch_up_queues().await;
+        clock.announce().await;
+        self.catch_up_queues().await;
+        Ok(())
+    }
+
+    async fn catch_up_queues(&self) {
+        let partitions = stream::iter(self.router.open_partitions());
+        partitions.for_each_concurrent(PARTITIONS_AT_ONCE, |(_, partition)| catch_up(partition.queues().clone())).await;
+        self.await_movers().await;
+        self.await_hosts().await;
+    }
+
+    /// Moves a client's current timestamps to the node's time. Delays and times to live count from the timestamp, so
+    /// they would otherwise be over when the record arrives.
+    pub(crate) fn in_node_time(&self, batch: ValidBatch) -> ValidBatch {
+        let lead_ms = self.clock.lead_ms();
+        // The node's own copies, such as the dead letters of SQS, keep the timestamps of their originals.
+        if lead_ms == 0 || matches!(self.login(), Login::Node) {
+            return batch;
+        }
+        let newest = batch.header().max_timestamp;
+        if newest.as_ms().abs_diff(self.clock.real().now.as_ms()) > CURRENT_MS_MAX {
+            return batch;
+        }
+        // After a small advance, the batch may be in the node's time already, and must not move into the future.
+        batch.later_by(lead_ms.min(self.clock.now().ms_since(newest)))
+    }
+}
+
+/// Waits until the queue groups of a partition have handled and stored everything that is due.
+async fn catch_up(queues: QueueHandle) {
+    let groups: Vec<GroupId> = queues.with_image(|image| image.queues().map(|(name, _)| name.clone()).collect());
+    for group in groups {
+        // The look also wakes the task of the queues. It fails for a group that was deleted or has stopped.
+        while queues.inspect(&group, has_work_due).await.unwrap_or(false) {
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+}
