@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use highwater_broker::queues::QueueHandle;
 use highwater_groups::queue::GroupId;
-use highwater_runtime::clock::TestClock;
+use highwater_runtime::clock::{Clock, TestClock};
 use highwater_types::batch::ValidBatch;
 use highwater_types::{ErrorCode, Timestamp};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::login::Login;
 use crate::queues::has_work_due;
@@ -20,6 +20,8 @@ use crate::{ApiError, Result, Service};
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two looks at a queue group that has work left.
 const LOOK_PAUSE: Duration = Duration::from_millis(1);
+/// Dead letters that have not become fewer for this long are held up by their target, and are not awaited.
+const STANDSTILL_MAX: Duration = Duration::from_secs(3);
 /// The number of partitions that are awaited at once.
 const PARTITIONS_AT_ONCE: usize = 64;
 /// A timestamp within this distance of the real time is a client's current time, and not a date that it has chosen.
@@ -76,6 +78,24 @@ impl Service {
         }
         // After a small advance, the batch may be in the node's time already, and must not move into the future.
         batch.later_by(lead_ms.min(self.clock.now().ms_since(newest)))
+    }
+}
+
+/// The wait for the dead letters of one queue: their smallest number so far, and when it was reached.
+#[derive(Default)]
+pub(crate) struct DeadLetterWait(Option<(u64, Instant)>);
+
+impl DeadLetterWait {
+    /// Takes the number of dead letters that have yet to leave. Returns true, after a pause, if they are still moving.
+    pub(crate) async fn goes_on(&mut self, left: u64, clock: &Clock) -> bool {
+        let now = clock.instant();
+        self.0.take_if(|(fewest, _)| left < *fewest);
+        let (_, since) = *self.0.get_or_insert((left, now));
+        if left == 0 || now >= since + STANDSTILL_MAX {
+            return false;
+        }
+        sleep(LOOK_PAUSE).await;
+        true
     }
 }
 

@@ -14,6 +14,7 @@ use super::protocol::{Address, Answer, Call, Publication, Stamp, Stored, WhenFul
 use super::series::Series;
 use super::{QueueStatus, Result};
 use crate::queues::{Delay, route_message};
+use crate::test_clock::DeadLetterWait;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Service};
 
@@ -171,9 +172,24 @@ impl Service {
         let queues: Vec<_> = self.router.image().topology().queues().cloned().collect();
         for queue in queues {
             if queue.options.kind != QueueKind::Stream {
-                let mut links = Links::new(self.as_node(), String::new());
                 // The queue may have expired, and one that has stopped has no deadlines.
-                let _gone = call(&mut links, &queue, Call::Drain {}).await;
+                let _gone = self.await_host(&queue).await;
+            }
+        }
+    }
+
+    async fn await_host(&self, queue: &Queue) -> Result<()> {
+        let mut links = Links::new(self.as_node(), String::new());
+        call(&mut links, queue, Call::Drain {}).await?;
+        if queue.options.dead_letter_exchange.is_none() {
+            return Ok(());
+        }
+        // That call waits for a second at most, which is too short for many dead letters.
+        let mut wait = DeadLetterWait::default();
+        loop {
+            let status = call(&mut links, queue, Call::Status { is_use: false }).await?.status;
+            if !wait.goes_on(status.dead.saturating_sub(status.stalled), &self.clock).await {
+                return Ok(());
             }
         }
     }

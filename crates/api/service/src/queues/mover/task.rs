@@ -14,6 +14,7 @@ use super::unrouted::KEPT_MAX;
 use super::{DISCARDED, Mover, Rule};
 use crate::queues::{Declared, LocalQueue};
 use crate::sqs::partition_of;
+use crate::test_clock::DeadLetterWait;
 use crate::{Result, Service, locked};
 
 /// The interval at which queues are checked for dead letters, and running movers for a changed rule.
@@ -48,14 +49,16 @@ impl Service {
         }
     }
 
-    /// Does the same for all queues of SQS.
+    /// Waits until the dead letters of all queues of SQS have left, for as long as they move.
     pub(crate) async fn await_movers(&self) {
         let sources: Vec<_> = self.router.image().sqs_queues().cloned().collect();
         for source in sources {
             if let Some(partition) = self.router.open_partition(partition_of(&source))
                 && let Ok(queue) = LocalQueue::of_node(partition, SQS_GROUP)
             {
-                self.await_mover(&Declared::Sqs(source), &queue).await;
+                let Some((_, ended)) = self.start_mover(source.topic, &queue) else { continue };
+                let mut wait = DeadLetterWait::default();
+                while !ended.is_cancelled() && wait.goes_on(queue.dead_count() as u64, &self.clock).await {}
             }
         }
     }
