@@ -227,6 +227,7 @@ fn the_python_client_passes_its_own_checks() {
         "../../examples/python",
         "../../tests/amqp_clients",
         "../../tests/client_scenarios",
+        "../../tests/clock_clients",
         "../../tests/deploy",
         "../../tests/guards",
         "../../tests/kafka_clients",

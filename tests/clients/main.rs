@@ -13,5 +13,6 @@ mod node_client;
 mod redis_clients;
 mod rust_client;
 mod sqs_clients;
+mod test_clock;
 mod tls;
 mod traces;

@@ -26,6 +26,8 @@ export interface TestNode {
   readonly httpUrl: string
   /** What the node has printed so far. */
   readonly log: string
+  /** Moves the node's clock ahead. Resolves with its new time when delays, back-offs, leases and expiry have caught up. */
+  advance(ms: number): Promise<Date>
   /** Ends the node and deletes its data. The same happens when the process of the test ends. */
   stop(): Promise<void>
 }
@@ -33,6 +35,7 @@ export interface TestNode {
 const SUPERVISOR = fileURLToPath(new URL('../supervise.sh', import.meta.url))
 const LISTENERS = 5
 const START_MS = 60_000
+const ADVANCE_MS = 60_000
 
 /** Starts a node with an empty data directory on free ports, and waits until it serves. */
 export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
@@ -122,6 +125,18 @@ class SupervisedNode implements TestNode {
 
   get httpUrl(): string {
     return `http://${this.#listener('HTTP')}`
+  }
+
+  async advance(ms: number): Promise<Date> {
+    const response = await fetch(`${this.httpUrl}/v1/clock/advance`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ by: `${Math.round(ms)}ms` }),
+      signal: AbortSignal.timeout(ADVANCE_MS),
+    })
+    const answer = await response.text()
+    if (!response.ok) throw new Error(`advancing the node's clock failed: ${answer}`)
+    return new Date(JSON.parse(answer).now_ms)
   }
 
   #listener(name: string): string {

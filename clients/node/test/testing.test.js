@@ -50,3 +50,12 @@ test('a node starts from an image', async t => {
   t.after(() => node.stop())
   assert.ok(await clientOf(t, node.address).createTopic('orders'))
 })
+
+test('an advance returns the time of the node, or its refusal', async t => {
+  const node = await startNode()
+  t.after(() => node.stop())
+  const dayMs = 86_400_000
+  const now = await node.advance(30 * dayMs)
+  assert.equal(Math.round((now.getTime() - Date.now()) / dayMs), 30)
+  await assert.rejects(node.advance(36_500 * dayMs), /at most 100 years/)
+})

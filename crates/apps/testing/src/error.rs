@@ -1,4 +1,4 @@
-//! The reasons why a node does not start.
+//! The reasons why a node does not start, or does not advance its clock.
 
 use std::time::Duration;
 use std::{fmt, io};
@@ -41,6 +41,24 @@ pub enum StartError {
 
 // Tests print errors with `Debug`, through `?` or `unwrap`, and the derived form would leave out the advice.
 impl fmt::Debug for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// An error: the node did not confirm an advance of its clock.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum AdvanceError {
+    /// The node has ended, or did not answer in time.
+    #[error("the node did not answer the request to advance its clock: {0}; see its log in the test's output")]
+    NoAnswer(io::Error),
+    /// The node answered with this error.
+    #[error("advancing the node's clock failed: {0}")]
+    Failed(String),
+}
+
+impl fmt::Debug for AdvanceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

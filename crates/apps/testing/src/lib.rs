@@ -4,18 +4,19 @@
 #![deny(missing_docs)]
 
 mod banner;
+mod clock;
 mod error;
 mod program;
 mod supervisor;
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::banner::Addresses;
 use crate::program::Program;
 use crate::supervisor::Supervisor;
 
-pub use crate::error::StartError;
+pub use crate::error::{AdvanceError, StartError};
 
 /// Far longer than a start takes, so that a busy machine does not fail a test.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,6 +68,15 @@ impl Node {
     /// Returns the URL of the HTTP API and the console, which is also the endpoint for SQS and SNS.
     pub fn http_url(&self) -> String {
         format!("http://{}", self.addresses.http)
+    }
+
+    /// Moves the node's clock ahead by whole milliseconds, and blocks until delays, back-offs, leases and expiry have
+    /// caught up. Returns the node's new time.
+    ///
+    /// # Errors
+    /// If the node has ended or needs a login, or if its clock would be more than 100 years ahead.
+    pub fn advance(&self, by: Duration) -> Result<SystemTime, AdvanceError> {
+        clock::advance(&self.addresses.http, by)
     }
 }
 

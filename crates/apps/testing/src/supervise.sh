@@ -17,7 +17,7 @@ start_binary() {
     for variable in $(env | sed -n 's/^\(HIGHWATER_[A-Za-z0-9_]*\)=.*/\1/p'); do
         unset "$variable"
     done
-    "$binary" dev --data "$data" --listen 127.0.0.1:0 "$@" &
+    "$binary" dev --data "$data" --listen 127.0.0.1:0 --test-clock "$@" &
 }
 
 # The node tells clients where to connect, so it has the same ports inside the container as outside.
@@ -27,7 +27,7 @@ start_image() {
     for section in grpc kafka amqp redis http; do
         set -- --set "$section.allow_insecure_network=true" "$@"
     done
-    set -- "$image" dev --data /var/lib/highwater/data --peer-listen 127.0.0.1:7401 \
+    set -- "$image" dev --data /var/lib/highwater/data --peer-listen 127.0.0.1:7401 --test-clock \
         --listen "0.0.0.0:$grpc" --set "node.advertised=127.0.0.1:$grpc" \
         --kafka-listen "0.0.0.0:$kafka" --set "kafka.advertised=127.0.0.1:$kafka" \
         --amqp-listen "0.0.0.0:$amqp" --redis-listen "0.0.0.0:$redis" \

@@ -112,7 +112,7 @@ mod tests {
         let error = Node::builder().binary("echo").set("cluster.rack", "a  $b").start().unwrap_err();
         let StartError::Ended { output, .. } = error else { panic!("{error}") };
         let (data, options) = output.strip_prefix("dev --data ").unwrap().split_once(" --listen ").unwrap();
-        assert_eq!(options, "127.0.0.1:0 --set=cluster.rack=a  $b\n");
+        assert_eq!(options, "127.0.0.1:0 --test-clock --set=cluster.rack=a  $b\n");
         assert!(!Path::new(data).exists(), "{data}");
     }
 

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import socket
 import subprocess
 import threading
 from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 
 _SCRIPT = Path(__file__).with_name("supervise.sh")
 _LISTENERS = ("gRPC", "Kafka", "AMQP", "Redis", "HTTP")
 _START_SECONDS_MAX = 60
+_ADVANCE_SECONDS_MAX = 60
 
 
 class Node(contextlib.AbstractContextManager["Node", None]):
@@ -58,6 +63,22 @@ class Node(contextlib.AbstractContextManager["Node", None]):
                 stdin.write(b"\n")
         self._process.wait()
         self._reader.join()
+
+    def advance(self, by: float | timedelta) -> datetime:
+        """Move the node's clock ahead, and wait until delays, back-offs, leases and expiry have caught up.
+
+        A number counts as seconds. Returns the node's new time.
+        """
+        seconds = by.total_seconds() if isinstance(by, timedelta) else by
+        body = json.dumps({"by": f"{round(seconds * 1000)}ms"})
+        with contextlib.closing(HTTPConnection(self._listener("HTTP"), timeout=_ADVANCE_SECONDS_MAX)) as connection:
+            connection.request("POST", "/v1/clock/advance", body, {"content-type": "application/json"})
+            response = connection.getresponse()
+            answer = response.read().decode()
+        if response.status != HTTPStatus.OK:
+            message = f"advancing the node's clock failed: {answer}"
+            raise RuntimeError(message)
+        return datetime.fromtimestamp(json.loads(answer)["now_ms"] / 1000, timezone.utc)
 
     @property
     def address(self) -> str:

@@ -10,7 +10,7 @@ use std::io::Read as _;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use highwater_client::{Client, NewTopic};
+use highwater_client::{Client, MessageState, NewTopic, Record};
 use highwater_testing::Node;
 
 use crate::checks::{Holder, serves_all_protocols};
@@ -28,6 +28,22 @@ async fn a_setting_reaches_the_node() {
     let admin = Client::connect(node.address()).await.unwrap().admin();
     admin.create_topic(NewTopic::new("orders")).await.unwrap();
     assert_eq!(admin.describe_topic("orders").await.unwrap().topic.partitions.len(), 3);
+}
+
+#[tokio::test]
+async fn a_delay_counts_from_the_advanced_time() {
+    let day = Duration::from_secs(86_400);
+    let node = Node::start().unwrap();
+    let client = Client::connect(node.address()).await.unwrap();
+    client.admin().create_topic(NewTopic::new("orders")).await.unwrap();
+    let before = node.advance(30 * day).unwrap();
+    let job = client.jobs("orders", "billing").submit(Record::new("order").delay(3 * day)).await.unwrap();
+    node.advance(2 * day).unwrap();
+    assert!(matches!(job.status().await.unwrap().state, MessageState::Delayed { .. }));
+    assert!(node.advance(day).unwrap() >= before + 3 * day);
+    assert_eq!(job.status().await.unwrap().state, MessageState::Ready);
+    let error = node.advance(36_500 * day).unwrap_err();
+    assert!(error.to_string().contains("at most 100 years"), "{error}");
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::error::Error;
 use std::time::Duration;
 
 use highwater_client::{
-    Client, Json, MessageOutcome, NewTopic, QueueBackoff, QueueMessage, QueueSettings, QueueStart, Record, TestMessage,
-    typed,
+    Client, Json, MessageOutcome, MessageState, NewTopic, QueueBackoff, QueueMessage, QueueSettings, QueueStart,
+    Record, TestMessage, typed,
 };
 use highwater_testing::Node;
 use serde::{Deserialize, Serialize};
@@ -52,4 +52,25 @@ async fn an_order_is_billed_after_an_outage() -> Result<(), Box<dyn Error>> {
     assert_eq!(stats.failed, 2);
     assert_eq!(job.result(Duration::from_secs(30)).await?.value(), b"billed");
     Ok(())
+}
+
+#[tokio::test]
+async fn an_order_is_given_up_after_five_attempts() -> Result<(), Box<dyn Error>> {
+    let node = Node::start()?;
+    let client = Client::connect(node.address()).await?;
+    client.admin().create_topic(NewTopic::new("orders")).await?;
+    let job = client.jobs("orders", "billing").submit(Record::json(&Order { cents: 250 })?).await?;
+
+    let worker = client.worker("orders", "billing").build();
+    let fail = |_: QueueMessage| async { MessageOutcome::fail("the bank does not answer") };
+    tokio::spawn(async move { worker.run(fail).await });
+    loop {
+        let status = job.status().await?;
+        if let MessageState::Resting { left } = status.state {
+            node.advance(left)?;
+        } else if let MessageState::Dead(_) = status.state {
+            assert_eq!(status.attempts, 5);
+            return Ok(());
+        }
+    }
 }
