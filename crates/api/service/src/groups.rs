@@ -56,7 +56,7 @@ impl Service {
     }
 
     /// Lets a coordinator answer a request: with `answer` if this node leads it, else on the node that does.
-    async fn at_coordinator<Q, A, F>(
+    pub(crate) async fn at_coordinator<Q, A, F>(
         &self,
         id: TopicPartition,
         method: Method<Q, A>,

@@ -1,12 +1,14 @@
 //! Transactions, for producers with a transactional id.
 //!
-//! Never: forwards what a producer asks of its coordinator. In version 1 of Kafka's protocol these requests do not name
-//! their transaction, so one that was delayed at another node would count for the producer's next transaction.
+//! Never: forwards what a Kafka producer asks of its coordinator. In version 1 of that protocol the requests do not
+//! name their transaction, so one that was delayed at another node would count for the producer's next transaction.
 //!
-//! `ack` has the transactions that the node runs for queue workers, and `admin` the view of operators.
+//! `ack` has the transactions that the node runs for queue workers, `native` the calls of Highwater's own
+//! producers, and `admin` the view of operators.
 
 mod ack;
 mod admin;
+mod native;
 
 use std::sync::Arc;
 
@@ -62,13 +64,18 @@ impl Service {
         current: Option<Producer>,
     ) -> Result<Producer> {
         let id = self.transactional_id(id)?;
+        let init = self.init_command(timeout_ms, current)?;
+        Ok(self.coordinate(Route::Local, &id, init).await?.producer)
+    }
+
+    /// Checks the timeout that a producer asks for, and returns the command that starts the producer.
+    fn init_command(&self, timeout_ms: u32, current: Option<Producer>) -> Result<Command> {
         let max = self.transaction_timeout_max.as_millis();
         if !(1..=max).contains(&timeout_ms.into()) {
             let message = format!("transaction timeout must be between 1 and {max} ms; see limits.transaction_timeout");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
-        let init = Command::Init { timeout_ms, current, spare: None, creator: self.creator() };
-        Ok(self.coordinate(Route::Local, &id, init).await?.producer)
+        Ok(Command::Init { timeout_ms, current, spare: None, creator: self.creator() })
     }
 
     /// Adds partitions, which must exist, to the transaction of a producer at its request. Without `may_add` it only

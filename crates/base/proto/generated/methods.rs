@@ -107,3 +107,7 @@ pub const DELETE_MIRROR: Method<v1::DeleteMirrorRequest, v1::DeleteMirrorRespons
 pub const STEER_MIRROR: Method<v1::SteerMirrorRequest, v1::SteerMirrorResponse> = Method::new("/highwater.v1.MirrorService/SteerMirror");
 pub const LIST_MIRRORS: Method<v1::ListMirrorsRequest, v1::ListMirrorsResponse> = Method::new("/highwater.v1.MirrorService/ListMirrors");
 pub const READ_MIRROR_COMPARISON: Method<v1::ReadMirrorComparisonRequest, v1::MirrorComparison> = Method::new("/highwater.v1.MirrorService/ReadMirrorComparison");
+pub const INIT_TRANSACTIONS: Method<v1::InitTransactionsRequest, v1::InitTransactionsResponse> = Method::new("/highwater.v1.TransactionService/InitTransactions");
+pub const ADD_PARTITIONS_TO_TRANSACTION: Method<v1::AddPartitionsToTransactionRequest, v1::AddPartitionsToTransactionResponse> = Method::new("/highwater.v1.TransactionService/AddPartitionsToTransaction");
+pub const ADD_OFFSETS_TO_TRANSACTION: Method<v1::AddOffsetsToTransactionRequest, v1::AddOffsetsToTransactionResponse> = Method::new("/highwater.v1.TransactionService/AddOffsetsToTransaction");
+pub const END_TRANSACTION: Method<v1::EndTransactionRequest, v1::EndTransactionResponse> = Method::new("/highwater.v1.TransactionService/EndTransaction");

@@ -23,8 +23,9 @@ fn the_generated_code_is_current() -> Result<(), Box<dyn Error>> {
 }
 
 fn generate(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
-    let public = ["common", "produce", "read", "admin", "group", "queue", "routing", "operator", "mirror"]
-        .map(|name| format!("highwater/v1/{name}.proto"));
+    let public =
+        ["common", "produce", "read", "admin", "group", "queue", "routing", "operator", "mirror", "transaction"]
+            .map(|name| format!("highwater/v1/{name}.proto"));
     let descriptors = protox::compile(public, [root])?;
     // Server reflection returns these descriptors. The internal API between nodes is not part of them.
     fs::write(out.join("highwater.bin"), prost::Message::encode_to_vec(&descriptors))?;

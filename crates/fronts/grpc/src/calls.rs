@@ -117,6 +117,10 @@ macro_rules! calls {
 
 calls! {
     "/highwater.v1.ProduceService/InitProducer" => Client::init_producer,
+    "/highwater.v1.TransactionService/InitTransactions" => Client::init_transactional_producer,
+    "/highwater.v1.TransactionService/AddPartitionsToTransaction" => Client::add_transaction_partitions,
+    "/highwater.v1.TransactionService/AddOffsetsToTransaction" => Client::add_transaction_offsets,
+    "/highwater.v1.TransactionService/EndTransaction" => Client::finish_transaction,
     "/highwater.internal.v1.Sqs/Receive" => Client::call_sqs_leader,
     "/highwater.v1.ReadService/LookupOffsets" => Client::lookup_offsets,
     "/highwater.v1.GroupService/CommitOffsets" => Client::commit_offsets,

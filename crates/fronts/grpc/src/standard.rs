@@ -16,7 +16,7 @@ use tonic_reflection::server::Builder as Reflection;
 use crate::CONTROL_MESSAGE_BYTES_MAX;
 
 /// The service names for health checks; "" is the node as a whole.
-const SERVICES: [&str; 9] = [
+const SERVICES: [&str; 10] = [
     "",
     "highwater.v1.ProduceService",
     "highwater.v1.ReadService",
@@ -26,6 +26,7 @@ const SERVICES: [&str; 9] = [
     "highwater.v1.RoutingService",
     "highwater.v1.OperatorService",
     "highwater.v1.MirrorService",
+    "highwater.v1.TransactionService",
 ];
 
 type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;

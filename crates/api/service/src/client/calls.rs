@@ -82,6 +82,14 @@ deliveries! {
 calls! {
     /// Allocates the id of a producer whose retries are stored once.
     init_producer(InitProducerRequest) -> InitProducerResponse;
+    /// Starts an instance of a transactional producer, and fences the earlier one.
+    init_transactional_producer(InitTransactionsRequest) -> InitTransactionsResponse;
+    /// Adds partitions of one topic to a transaction.
+    add_transaction_partitions(AddPartitionsToTransactionRequest) -> AddPartitionsToTransactionResponse;
+    /// Adds offsets of a consumer group to a transaction.
+    add_transaction_offsets(AddOffsetsToTransactionRequest) -> AddOffsetsToTransactionResponse;
+    /// Commits or aborts a transaction, and returns the producer of the next one.
+    finish_transaction(EndTransactionRequest) -> EndTransactionResponse;
     /// Returns the offsets of positions in partitions of a topic.
     lookup_offsets(LookupOffsetsRequest) -> LookupOffsetsResponse;
     /// Commits offsets for a consumer group without members.

@@ -120,7 +120,7 @@ impl Service {
     }
 
     /// Resolves the names of a commit to ids. Rejects an offset beyond the end of the partition.
-    pub(super) fn new_offset(
+    pub(crate) fn new_offset(
         &self,
         commit: &v1::OffsetCommit,
         range: Option<OffsetRange>,
@@ -143,7 +143,7 @@ impl Service {
     }
 
     /// Returns the id of a partition of a client's topic.
-    pub(super) fn client_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
+    pub(crate) fn client_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
         let name = TopicName::new(topic)?;
         if highwater_metadata::is_internal(&name) {
             return Err(RouteError::Internal { topic: name }.into());

@@ -61,6 +61,16 @@ needs! {
     };
     InitProducerRequest(_) => [Access::cluster(IdempotentWrite)];
 
+    InitTransactionsRequest(it) => [Access::transactional_id(Write, &it.transactional_id)];
+    AddPartitionsToTransactionRequest(it)
+        => [Access::topic(Write, &it.topic), Access::transactional_id(Write, &it.transactional_id)];
+    AddOffsetsToTransactionRequest(it) => {
+        let mut needs = in_group(Read, &it.group, it.offsets.iter().map(|offset| &offset.topic));
+        needs.push(Access::transactional_id(Write, &it.transactional_id));
+        needs
+    };
+    EndTransactionRequest(it) => [Access::transactional_id(Write, &it.transactional_id)];
+
     ReadRequest(it) => [Access::topic(Read, &it.topic)];
     ReadStreamRequest(it) => match &it.kind {
         Some(v1::read_stream_request::Kind::Open(open)) => vec![Access::topic(Read, &open.topic)],

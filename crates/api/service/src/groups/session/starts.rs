@@ -39,6 +39,10 @@ pub(super) type Start = (TopicPartition, Result<Offset>);
 impl Starts {
     /// Finds the starts. A lookup in a partition waits for its leader.
     pub(super) async fn find(self) -> Result<Vec<Start>> {
+        // If the last owner's transaction commits, a start at the old offset would process its records a second time.
+        // This is read before the offsets, which then include every transaction that has ended.
+        self.coordinator.confirm().await?;
+        let unstable = self.coordinator.unstable_offsets(&self.group);
         let mut committed = self.service.committed_offsets(&self.coordinator, &self.group).await?;
         if self.reset == v1::OffsetReset::Latest {
             let starts = self.missing_starts(&committed).await;
@@ -51,6 +55,11 @@ impl Starts {
         }
         let (mut starts, mut missing) = (Vec::new(), BTreeMap::<TopicName, BTreeSet<TopicPartition>>::new());
         for (at, topic) in &self.partitions {
+            if unstable.contains(at) {
+                let message = "the group's offset is part of a transaction that has not ended";
+                starts.push((*at, Err(ApiError::new(ErrorCode::TransactionEnding, message))));
+                continue;
+            }
             match committed.get(at) {
                 Some(committed) => starts.push((*at, Ok(committed.offset))),
                 None => drop(missing.entry(topic.clone()).or_default().insert(*at)),
