@@ -22,6 +22,7 @@ mod session;
 mod shared;
 mod state;
 mod topic_check;
+mod transaction;
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -113,6 +113,9 @@ pub use position::Position;
 pub use producer::{
     Acks, Delivery, ProduceError, Producer, ProducerBuilder, ProducerSink, RecordMetadata, SendAndWaitError, SendError,
 };
+pub use producer::{
+    ConsumerTransaction, Transaction, TransactionError, TransactionalProducer, TransactionalProducerBuilder,
+};
 pub use queue::{IntoOutcome, MessageOutcome, MessageToken, Queue, QueueMessage, Settle, Settled};
 pub use reader::{OutOfRange, ReadBatch, ReadError, ReadRecord, ReadRecords, Reader, ReaderBuilder};
 pub use record::Record;

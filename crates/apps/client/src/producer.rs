@@ -18,6 +18,7 @@ mod identity;
 mod sender;
 mod sink;
 mod topics;
+mod transactional;
 mod window;
 
 use std::sync::{Arc, Weak};
@@ -30,6 +31,7 @@ use self::accumulator::{Accumulator, AppendError, Batching};
 use self::delivery::{MemoryLimit, wait_until_settled};
 use self::sender::Sender;
 use self::topics::{Topic, Topics};
+use self::transactional::TransactionScope;
 use self::window::{Identity, Window, WindowOptions};
 use crate::client::Client;
 use crate::clock;
@@ -46,6 +48,9 @@ pub use config::{Acks, ProducerBuilder};
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::{ProduceError, SendError};
 pub use sink::ProducerSink;
+pub use transactional::{
+    ConsumerTransaction, Transaction, TransactionError, TransactionalProducer, TransactionalProducerBuilder,
+};
 
 /// The memory that a record takes in addition to its bytes: its framing, and the waker of its delivery.
 const RECORD_OVERHEAD_BYTES: usize = 32;
@@ -84,10 +89,12 @@ struct Shared {
     window: WindowOptions,
     /// In the form of the protocol.
     acks: i32,
+    /// The transaction that all records belong to, if any.
+    transaction: Option<Arc<TransactionScope>>,
 }
 
 impl Producer {
-    fn new(settings: ProducerBuilder) -> Self {
+    fn new(settings: ProducerBuilder, transaction: Option<Arc<TransactionScope>>) -> Self {
         let shared = Shared {
             topics: Topics::default(),
             memory: Arc::new(MemoryLimit::new(settings.memory_bytes)),
@@ -102,12 +109,14 @@ impl Producer {
                 batches_max: settings.batches_in_flight_max,
                 // Without acknowledgements the producer cannot tell which sequences the server has stored.
                 is_idempotent: settings.is_idempotent && settings.acks != Acks::None,
+                is_transactional: transaction.is_some(),
                 repeats_unknown: settings.acks != Acks::None,
                 delivery_timeout: settings.delivery_timeout,
                 answer_timeout: settings.client.shared.request_timeout,
             },
             acks: settings.acks.to_number(),
             client: settings.client,
+            transaction,
         };
         Self { shared: Arc::new(shared) }
     }
@@ -229,11 +238,16 @@ impl Shared {
         }
         let failed = |source| SendError::Topic { topic: name.into(), source };
         let name = topic_name(name).map_err(failed)?;
-        let metadata = TopicMetadata::look_up(&self.client, name.as_str()).await.map_err(failed)?;
+        let metadata = match &self.transaction {
+            Some(transaction) => transaction.look_up_topic(name.as_str()).await.map_err(failed)?,
+            None => TopicMetadata::look_up(&self.client, name.as_str()).await.map_err(failed)?,
+        };
         // Two concurrent first records may both have looked the topic up; only one of them adds it.
         let topic = self.topics.get_or_insert(&name, || {
-            let interval = self.client.shared.topics_refresh;
-            tokio::spawn(discover_partitions(Arc::downgrade(self), name.clone(), interval));
+            if self.transaction.is_none() {
+                let interval = self.client.shared.topics_refresh;
+                tokio::spawn(discover_partitions(Arc::downgrade(self), name.clone(), interval));
+            }
             Topic::new(name.clone(), self.start_senders(&name, &[], metadata), clock::random())
         });
         topic.ok_or(SendError::Closed)
@@ -280,6 +294,7 @@ impl Shared {
             locator: LeaderLocator::for_partition(connections, accumulator.name.clone(), None),
             last_failure: None,
             had_identity: false,
+            transaction: self.transaction.clone(),
         }
     }
 }

@@ -17,6 +17,7 @@ mod leases;
 mod links;
 mod management;
 mod operations;
+mod producer_transactions;
 mod queues;
 mod records;
 mod restart;

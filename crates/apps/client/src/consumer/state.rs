@@ -16,6 +16,7 @@ mod receiving;
 mod sending;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -32,6 +33,7 @@ use crate::reader::{ReadBatch, ReadRecords};
 use crate::topic_partition::TopicPartitionName;
 
 pub(super) use delivery::NextRecord;
+pub(super) use transaction::TransactionOffsets;
 
 /// The phase of a consumer's life.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,6 +137,7 @@ pub(super) struct State {
     buffered: VecDeque<Buffered>,
     current: Option<CurrentBatch>,
     processing: Processing,
+    transaction: Option<transaction::TransactionReads>,
     credit: Credit,
     pub(super) commits: CommitQueue,
     revocations: VecDeque<Revocation>,
@@ -212,6 +215,7 @@ impl State {
     /// Processes the loss of the membership. Returns the partitions whose loss the listener does not know yet.
     pub(super) fn on_lost(&mut self) -> Vec<TopicPartitionName> {
         let error = ConsumeError::MembershipLost { group: self.options.group.clone() };
+        self.remove_all_from_transaction();
         self.member = None;
         self.is_joined = false;
         self.fail_waiters(&error);
@@ -243,6 +247,7 @@ impl State {
         self.fail_waiters(error.as_ref().unwrap_or(&ended));
         self.phase = Phase::Ended;
         self.failure = error.or(self.failure.take());
+        self.remove_all_from_transaction();
         self.partitions.clear();
         self.drop_all_records();
         self.wakes_caller = true;
@@ -318,6 +323,7 @@ impl State {
 
     /// Removes a partition that no longer belongs to this member.
     fn remove(&mut self, partition: &TopicPartitionName) {
+        self.remove_from_transaction(partition);
         self.drop_buffered(partition);
         self.forget_processing(partition);
         if let Some(mut state) = self.partitions.remove(partition) {

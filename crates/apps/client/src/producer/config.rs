@@ -129,6 +129,6 @@ impl ProducerBuilder {
     /// Creates the producer. It connects and looks topics up when the first records are sent.
     #[must_use]
     pub fn build(self) -> Producer {
-        Producer::new(self)
+        Producer::new(self, None)
     }
 }

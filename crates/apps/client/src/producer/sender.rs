@@ -20,6 +20,7 @@ use super::accumulator::{Accumulator, NextBatch};
 use super::delivery::Promise;
 use super::error::ProduceError;
 use super::identity::new_identity;
+use super::transactional::TransactionScope;
 use super::window::{Identity, Window, WindowOptions};
 use crate::client::Shared;
 use crate::clock::{self, Instant};
@@ -62,6 +63,7 @@ pub(super) struct Sender {
     pub(super) last_failure: Option<Failure>,
     /// True once this sender has used the identity that all partitions start with.
     pub(super) had_identity: bool,
+    pub(super) transaction: Option<Arc<TransactionScope>>,
 }
 
 impl Sender {
@@ -124,7 +126,9 @@ impl Sender {
     }
 
     async fn identity(&self) -> Result<Identity, Failure> {
-        let identity = if self.had_identity {
+        let identity = if let Some(transaction) = &self.transaction {
+            transaction.add_partition(&self.accumulator.name).await
+        } else if self.had_identity {
             new_identity(&self.client).await
         } else {
             self.first_identity.get_or_try_init(|| new_identity(&self.client)).await.copied()
@@ -155,6 +159,10 @@ impl Sender {
                 // Batches that expired during the pause may have left a gap, which must be closed before anything more
                 // is sent.
                 continue;
+            }
+            if self.options.is_transactional {
+                // The recovery may have failed batches, and no answer would wake the sender to report them.
+                self.settle();
             }
             // The batches in flight are answered before the sender changes its route, which keeps the order.
             let changes_route = self.locator.can_return_to_leader();
@@ -202,7 +210,7 @@ impl Sender {
             while let Some((correlation, batch)) = self.window.next_request(now) {
                 let request = v1::ProduceRequest {
                     idempotency_key: String::new(),
-                    transactional_id: String::new(),
+                    transactional_id: self.transaction.as_ref().map_or_else(String::new, |scope| scope.id.clone()),
                     correlation,
                     topic: self.accumulator.name.topic.as_str().to_owned(),
                     partition: Some(self.accumulator.name.partition.get()),

@@ -38,7 +38,7 @@ use crate::error::{Failure, Outcome, ServerError};
 
 pub(super) use entry::Identity;
 
-use entry::{Entry, EntryState, batch_error, restamp, stamp};
+use entry::{Entry, EntryState, batch_error, gap_in_transaction, in_transaction, restamp, stamp};
 
 /// The upper limit of the time that is reserved at the end of a delivery timeout for the answer to the last attempt.
 const LAST_ANSWER_MAX: Duration = Duration::from_secs(1);
@@ -49,6 +49,8 @@ pub(super) struct WindowOptions {
     /// The most batches in the window.
     pub(super) batches_max: usize,
     pub(super) is_idempotent: bool,
+    /// True if the batches belong to a transaction, whose epoch only the coordinator may change.
+    pub(super) is_transactional: bool,
     /// True if a batch that may be stored may be resent without sequences: at-least-once instead of at-most-once
     /// delivery.
     pub(super) repeats_unknown: bool,
@@ -131,7 +133,11 @@ impl Window {
         if let Some(identity) = self.identity {
             builder.set_producer(stamp(identity, first_sequence));
         }
-        let (state, batch) = match builder.finish() {
+        let mut finished = builder.finish();
+        if let Some(identity) = self.identity.filter(|_| self.options.is_transactional) {
+            finished = finished.and_then(|batch| in_transaction(batch, stamp(identity, first_sequence)));
+        }
+        let (state, batch) = match finished {
             Ok(batch) => {
                 self.next_sequence = first_sequence.wrapping_add(record_count);
                 (EntryState::Queued, batch)
@@ -278,6 +284,14 @@ impl Window {
         }
         if let Recovery::Resend(failure) = self.recovery.take()? {
             return Some(failure);
+        }
+        if self.options.is_transactional {
+            // The next epoch belongs to the next transaction, so these batches must not get it.
+            self.entries
+                .iter_mut()
+                .filter(|entry| entry.is_queued())
+                .for_each(|entry| entry.fail(gap_in_transaction()));
+            return None;
         }
         // If the id is fenced, another producer uses a higher epoch of it, so a new id is needed.
         let is_fenced = std::mem::take(&mut self.is_fenced);

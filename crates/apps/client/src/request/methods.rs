@@ -84,6 +84,12 @@ methods! {
     delete_offsets, DELETE_OFFSETS(DeleteOffsetsRequest) -> DeleteOffsetsResponse;
     fence_member, FENCE_MEMBER(FenceMemberRequest) -> FenceMemberResponse;
     init_producer, INIT_PRODUCER(InitProducerRequest) -> InitProducerResponse;
+    init_transactions, INIT_TRANSACTIONS(InitTransactionsRequest) -> InitTransactionsResponse;
+    add_partitions_to_transaction, ADD_PARTITIONS_TO_TRANSACTION(AddPartitionsToTransactionRequest)
+        -> AddPartitionsToTransactionResponse;
+    add_offsets_to_transaction, ADD_OFFSETS_TO_TRANSACTION(AddOffsetsToTransactionRequest)
+        -> AddOffsetsToTransactionResponse;
+    end_transaction, END_TRANSACTION(EndTransactionRequest) -> EndTransactionResponse;
     receive, RECEIVE(ReceiveRequest) -> ReceiveResponse;
     settle, SETTLE(SettleRequest) -> SettleResponse;
     set_queue, SET_QUEUE(SetQueueRequest) -> SetQueueResponse;

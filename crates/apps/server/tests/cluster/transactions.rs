@@ -7,7 +7,7 @@ use highwater_client::{Client, ErrorCode, MessageOutcome, NewTopic, QueueMessage
 use super::harness::{Wire, until, with_three};
 use super::queues::{GROUP, counts};
 
-async fn values(client: &Client, topic: &str) -> Vec<String> {
+pub(super) async fn values(client: &Client, topic: &str) -> Vec<String> {
     let (mut reader, mut values) = (client.reader().topic(topic).stop_at_end().build().await.unwrap(), Vec::new());
     while let Some(record) = reader.next_record().await {
         values.push(String::from_utf8(record.unwrap().value.unwrap_or_default().into()).unwrap());

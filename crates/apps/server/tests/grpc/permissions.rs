@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_client::{
-    AccessRule, Client, ErrorCode, MessageOutcome, NewTopic, Operation, Record, ResourceKind, Settled,
+    AccessRule, Client, ErrorCode, MessageOutcome, NewTopic, Operation, Record, ResourceKind, Settled, TransactionError,
 };
 use highwater_proto::v1;
 use prost::Message;
@@ -200,4 +200,20 @@ async fn a_list_does_not_fail_for_a_topic_that_the_user_may_not_see() {
     sender.send(framed(&request.encode_to_vec())).await.unwrap();
     let status = ended(response.await).await;
     assert_eq!(status.code(), Code::Ok, "{status:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_user_without_rules_cannot_fence_a_transactional_producer() {
+    let fixture = Fixture::new().await;
+    users::create(fixture.server.address()).await;
+    let start = async |user: &str| {
+        let client = Client::builder().server(fixture.server.address().to_string()).login(user, user).build().unwrap();
+        client.producer().transactional(GROUP).build().await
+    };
+    let mut producer = start("allowed").await.unwrap();
+    let mut transaction = producer.begin().await.unwrap();
+    transaction.send(TOPIC, Record::new("tea")).await.unwrap();
+    let Err(TransactionError::Request(refusal)) = start("no-rule").await else { panic!("the user was not refused") };
+    assert_eq!(refusal.code(), Some(ErrorCode::PermissionDenied));
+    transaction.commit().await.unwrap();
 }

@@ -85,6 +85,7 @@ impl State {
         }
         match records {
             Ok(records) => {
+                self.note_transaction_start(&partition);
                 self.current = Some(CurrentBatch { partition, records });
                 None
             }
@@ -120,6 +121,7 @@ impl State {
     }
 
     fn deliver_batch(&mut self, partition: TopicPartitionName, batch: ReadBatch, before: OffsetAndEpoch) -> ReadBatch {
+        self.note_transaction_start(&partition);
         if let Some(state) = self.partitions.get_mut(&partition) {
             let leader_epoch = Some(batch.header().leader_epoch);
             state.delivered = OffsetAndEpoch { offset: batch.next_offset(), leader_epoch };

@@ -72,6 +72,7 @@ impl State {
         // A pending seek determines the position itself.
         let offset = assigned.offset.filter(|offset| state.received != *offset && state.seek.is_none());
         if let Some(offset) = offset {
+            self.remove_from_transaction(&assigned.partition);
             self.drop_buffered(&assigned.partition);
             self.forget_processing(&assigned.partition);
             if let Some(state) = self.partitions.get_mut(&assigned.partition) {

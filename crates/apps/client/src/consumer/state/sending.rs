@@ -161,6 +161,9 @@ impl State {
     }
 
     fn is_busy_with(&self, revocation: &Revocation) -> bool {
+        if revocation.partitions.iter().any(|partition| self.is_in_transaction(partition)) {
+            return true;
+        }
         matches!(&self.processing, Processing::Partition { partition, .. } if revocation.partitions.contains(partition))
     }
 

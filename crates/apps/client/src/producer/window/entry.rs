@@ -1,11 +1,12 @@
 //! A batch in the window: its state, its sequence numbers, and what is known about its outcome.
 
 use bytes::Bytes;
-use highwater_types::batch::{self, BatchBuilder, BatchError, BatchHeader, ProducerStamp};
+use highwater_proto::v1;
+use highwater_types::batch::{self, BatchBuilder, BatchError, BatchHeader, ProducerStamp, ValidBatch};
 use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence};
 
 use crate::clock::Instant;
-use crate::error::{Failure, Outcome};
+use crate::error::{Failure, Outcome, ServerError};
 use crate::producer::delivery::Promise;
 use crate::producer::error::ProduceError;
 use crate::topic_partition::TopicPartitionName;
@@ -67,6 +68,20 @@ impl Entry {
 
 pub(super) fn stamp(identity: Identity, first_sequence: Sequence) -> ProducerStamp {
     ProducerStamp { id: identity.id, epoch: identity.epoch, first_sequence }
+}
+
+/// Marks a batch as part of a transaction.
+pub(super) fn in_transaction(batch: Bytes, producer: ProducerStamp) -> Result<Bytes, BatchError> {
+    Ok(ValidBatch::check(batch, usize::MAX)?.in_transaction(producer).into_bytes())
+}
+
+/// Returns the failure of the batches that follow a missing one in a transaction.
+pub(super) fn gap_in_transaction() -> Failure {
+    Failure::Server(ServerError::from_wire(v1::Error {
+        code: v1::ErrorCode::OutOfOrderSequence.into(),
+        message: "an earlier batch of the transaction was not stored".to_owned(),
+        ..v1::Error::default()
+    }))
 }
 
 pub(super) fn batch_error(promise: &Promise, source: BatchError) -> ProduceError {

@@ -26,6 +26,7 @@ fn options() -> WindowOptions {
     WindowOptions {
         batches_max: limits::PRODUCER_BATCHES_IN_FLIGHT_MAX,
         is_idempotent: true,
+        is_transactional: false,
         repeats_unknown: true,
         delivery_timeout: DELIVERY_TIMEOUT,
         answer_timeout: ANSWER_TIMEOUT,
