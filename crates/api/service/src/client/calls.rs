@@ -14,8 +14,16 @@ use crate::{Answer, Result};
 /// An estimate of the memory of an operation, which no budget counts while it runs.
 const CALL_BYTES: usize = 32 << 10;
 /// The operations that a program makes for each message. Many of them have to share one sync of the disk.
-const FOR_EACH_MESSAGE: [&str; 5] =
-    ["settle_messages", "commit_offsets", "publish_to_exchange", "reschedule_message", "cancel_message"];
+const FOR_EACH_MESSAGE: [&str; 8] = [
+    "settle_messages",
+    "commit_offsets",
+    "publish_to_exchange",
+    "reschedule_message",
+    "cancel_message",
+    "add_transaction_partitions",
+    "add_transaction_offsets",
+    "finish_transaction",
+];
 
 impl Client {
     async fn run<T: Send>(
