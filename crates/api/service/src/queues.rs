@@ -12,6 +12,7 @@
 
 mod added_partitions;
 mod calls;
+mod catch_up;
 mod conditions;
 mod dead;
 mod declared;
@@ -51,13 +52,14 @@ pub use highwater_groups::queue::{AckToken, Batching, FROM_SOURCE, Terms};
 
 pub(crate) use self::calls::{Call, Repeats, Reply, answer_to_wire};
 pub use self::calls::{Counts, Delivery, Proto, Verdict};
+pub(crate) use self::catch_up::catch_up;
 pub(crate) use self::conditions::{Conditions, Oldest};
 pub(crate) use self::declared::Declared;
 pub(crate) use self::local::{
     Batches, Body, Download, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking,
 };
 pub(crate) use self::metrics::QueueSource;
-pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule, has_work_due};
+pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::names::listing;
 pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
 pub(crate) use self::partitions::CALLS_MAX;

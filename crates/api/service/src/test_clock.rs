@@ -5,21 +5,19 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_broker::queues::QueueHandle;
-use highwater_groups::queue::GroupId;
 use highwater_runtime::clock::{Clock, TestClock};
 use highwater_types::batch::ValidBatch;
 use highwater_types::{ErrorCode, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::login::Login;
-use crate::queues::has_work_due;
+use crate::queues::catch_up;
 use crate::{ApiError, Result, Service};
 
 /// The longest wait for the node to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two looks at a queue group that has work left.
-const LOOK_PAUSE: Duration = Duration::from_millis(1);
+pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(1);
 /// Dead letters that have not become fewer for this long are held up by their target, and are not awaited.
 const STANDSTILL_MAX: Duration = Duration::from_secs(3);
 /// The number of partitions that are awaited at once.
@@ -59,7 +57,7 @@ impl Service {
 
     async fn catch_up_queues(&self) {
         let partitions = stream::iter(self.router.open_partitions());
-        partitions.for_each_concurrent(PARTITIONS_AT_ONCE, |(_, partition)| catch_up(partition.queues().clone())).await;
+        partitions.for_each_concurrent(PARTITIONS_AT_ONCE, |(_, partition)| catch_up(partition)).await;
         self.await_movers().await;
         self.await_hosts().await;
     }
@@ -96,16 +94,5 @@ impl DeadLetterWait {
         }
         sleep(LOOK_PAUSE).await;
         true
-    }
-}
-
-/// Waits until the queue groups of a partition have handled and stored everything that is due.
-async fn catch_up(queues: QueueHandle) {
-    let groups: Vec<GroupId> = queues.with_image(|image| image.queues().map(|(name, _)| name.clone()).collect());
-    for group in groups {
-        // The look also wakes the task of the queues. It fails for a group that was deleted or has stopped.
-        while queues.inspect(&group, has_work_due).await.unwrap_or(false) {
-            sleep(LOOK_PAUSE).await;
-        }
     }
 }

@@ -60,7 +60,7 @@ struct Routed {
 }
 
 /// Returns whether a queue group has a deadline to handle, or a decision that is not stored yet.
-pub(crate) fn has_work_due(leases: &LeaseTable, queue: &engine::Queue, context: &engine::Context) -> bool {
+pub(super) fn has_work_due(leases: &LeaseTable, queue: &engine::Queue, context: &engine::Context) -> bool {
     leases.stats(queue, context, &Holes::default()).settling > 0
         || leases.next_deadline(queue, context).is_some_and(|due| due <= context.now)
 }
