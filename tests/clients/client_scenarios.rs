@@ -4,7 +4,7 @@ use highwater_tests::examples::{Kit, installed_or_skip};
 
 use crate::sqs_clients::run_pytest;
 
-const RUST_DRIVER: &str = concat!("--rust-driver=", env!("CARGO_BIN_EXE_scenario-driver"));
+const RUST_DRIVER: &str = concat!("--rust-driver=", env!("CARGO_BIN_EXE_scenario_driver"));
 
 #[test]
 fn every_client_passes_every_scenario() {

@@ -30,7 +30,7 @@ fn the_tutorial_and_the_page_about_docker_can_be_followed() {
     }
     check(
         "test_containers.py",
-        &[("GUIDES_IMAGE", &image()), ("GUIDES_ORDERS", env!("CARGO_BIN_EXE_tutorial-orders"))],
+        &[("GUIDES_IMAGE", &image()), ("GUIDES_ORDERS", env!("CARGO_BIN_EXE_tutorial_orders"))],
     );
 }
 
