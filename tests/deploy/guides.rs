@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use highwater_tests::binary::highwater_binary;
+use highwater_tests::binary::{example_binary, highwater_binary};
 use highwater_tests::compose::{available, image, root};
 use highwater_tests::examples::{Kit, installed_or_skip};
 use highwater_tests::skip;
@@ -28,10 +28,7 @@ fn the_tutorial_and_the_page_about_docker_can_be_followed() {
     if let Err(why) = available() {
         return skip("the tutorial", why);
     }
-    check(
-        "test_containers.py",
-        &[("GUIDES_IMAGE", &image()), ("GUIDES_ORDERS", env!("CARGO_BIN_EXE_tutorial_orders"))],
-    );
+    check("test_containers.py", &[("GUIDES_IMAGE", &image()), ("GUIDES_ORDERS", &example_binary("orders"))]);
 }
 
 #[test]

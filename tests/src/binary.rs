@@ -18,13 +18,28 @@ pub fn highwater_binary() -> PathBuf {
     BINARY.clone()
 }
 
+/// Builds an example of the workspace, and returns the path of its program.
+///
+/// # Panics
+/// If the build fails.
+#[must_use]
+pub fn example_binary(name: &str) -> String {
+    let profile = run_cargo(&["build", "--example", name]);
+    format!("{}/examples/{name}", profile.display())
+}
+
 fn build() -> PathBuf {
+    // The tests of the command line need the binary, so Cargo builds it with them.
+    run_cargo(&["test", "--test", "process", "--no-run"]).join("highwater")
+}
+
+/// Builds with the profile and the features of this test, and returns the folder of that profile.
+fn run_cargo(arguments: &[&str]) -> PathBuf {
     // The test binary is in `PROFILE/deps`.
     let test = std::env::current_exe().expect("a process knows its file");
     let profile = test.parent().and_then(|deps| deps.parent()).expect("a test lies in the folder of its profile");
     let mut build = Command::new(env!("CARGO"));
-    // The tests of the command line need the binary, so Cargo builds it with them.
-    build.args(["test", "--quiet", "--locked", "--workspace", "--test", "process", "--no-run"]);
+    build.args(arguments).args(["--quiet", "--locked", "--workspace"]);
     if let Some(name) = profile.file_name().filter(|name| *name != "debug") {
         build.arg("--profile").arg(name);
     }
@@ -35,7 +50,7 @@ fn build() -> PathBuf {
     }
     let built = build.current_dir(env!("CARGO_MANIFEST_DIR")).status().expect("cargo runs");
     assert!(built.success(), "the binary was not built: {built}");
-    profile.join("highwater")
+    profile.to_owned()
 }
 
 /// Writes a shell script that can be run at once.

@@ -38,7 +38,8 @@ def ports():
 
 @pytest.fixture
 def terminal(compose, ports, tmp_path):
-    aliases = {"docker compose": compose, "cargo run --": os.environ["GUIDES_ORDERS"], "highwater": BINARY}
+    orders = os.environ["GUIDES_ORDERS"]
+    aliases = {"docker compose": compose, "cargo run --example orders --": orders, "highwater": BINARY}
     variables = {
         "COMPOSE_PROJECT_NAME": f"highwater-guides-{os.getpid()}",
         "HIGHWATER_IMAGE": IMAGE,

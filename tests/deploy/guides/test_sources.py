@@ -9,7 +9,7 @@ from pages import ROOT, blocks
 
 @pytest.mark.parametrize(
     ("page", "language", "files"),
-    [("tutorial.md", "rust", "tutorial/src/*.rs"), ("patterns.md", "python", "patterns/*.py")],
+    [("tutorial.md", "rust", "tutorial/*.rs"), ("patterns.md", "python", "patterns/*.py")],
 )
 def test_a_page_quotes_its_programs_as_they_are(page, language, files):
     sources = "".join(file.read_text() for file in (ROOT / "examples").glob(files))
