@@ -7,9 +7,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures_util::future::try_join_all;
 use futures_util::{SinkExt, TryStreamExt};
 use highwater_client::{
-    Client, DeathCause, ErrorCode, JobError, Json, MessageOutcome, MessageState, NewTopic, Outcome, PartitionId,
-    QueueBackoff, QueueMessage, QueueSettings, QueueStart, ReadRecord, ReaderBuilder, Record, Timestamp, TopicChange,
-    service_handler, typed,
+    AccessRule, Client, DeathCause, ErrorCode, JobError, Json, MessageOutcome, MessageState, NewTopic, Operation,
+    Outcome, PartitionId, QueueBackoff, QueueMessage, QueueSettings, QueueStart, ReadRecord, ReaderBuilder, Record,
+    ResourceKind, Timestamp, TopicChange, service_handler, typed,
 };
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
@@ -188,4 +188,28 @@ async fn a_wrong_port_is_named_by_its_protocol() {
         assert!(error.starts_with(&format!("{address} answers in the {protocol} protocol")), "{error}");
         Client::connect(&format!("{address},{}", node.address())).await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_is_not_stored_if_its_sender_may_not_read_the_result() {
+    let (cluster, anonymous) = start(1).await;
+    let password = "test-password-1";
+    anonymous.admin().create_user("admin", password).await.unwrap();
+    let builder = || Client::builder().server(cluster.address(1).to_owned());
+    let owner = builder().login("admin", password).connect().await.unwrap();
+    owner.admin().create_user("shop", password).await.unwrap();
+    let may_write = AccessRule::allow("shop", Operation::Write, ResourceKind::Topic, "sums");
+    owner.admin().add_rules(vec![may_write]).await.unwrap();
+
+    let shop = builder().login("shop", password).connect().await.unwrap();
+    let jobs = shop.jobs("sums", "adders");
+    let refused = jobs.request(Record::new("[1]"), TIMEOUT).await.unwrap_err();
+    assert!(matches!(refused, JobError::Queue(_)), "{refused}");
+    let job = jobs.submit(Record::new("[1]")).await.unwrap();
+    assert_eq!(job.result(TIMEOUT).await.unwrap_err().outcome(), Outcome::Unknown);
+
+    let may_read = AccessRule::allow("shop", Operation::Read, ResourceKind::Group, "adders");
+    owner.admin().add_rules(vec![may_read]).await.unwrap();
+    start_adder(&owner);
+    assert_eq!(jobs.request(Record::new("[1,2]"), TIMEOUT).await.unwrap().value(), b"3");
 }

@@ -2,6 +2,7 @@
 import { fromBinary } from '@bufbuild/protobuf'
 import { type StatusObject, status } from '@grpc/grpc-js'
 import { ErrorCode, ErrorSchema, type Error as WireError } from './generated/highwater/v1/common_pb.js'
+import type { JobId } from './jobs.js'
 
 /** The reason of an error: a name from `highwater.v1.ErrorCode`, or one of the client's own. */
 export type Code =
@@ -35,6 +36,8 @@ export class HighwaterError extends Error {
   readonly retryable: boolean
   /** Whether the operation may have taken effect despite the error. */
   readonly mayBeDone: boolean
+  /** The stored job, if the error came during the wait for its result. */
+  declare job?: JobId
 
   constructor(message: string, code: Code, { retryable = false, mayBeDone = false } = {}) {
     super(message)

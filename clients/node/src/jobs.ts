@@ -29,6 +29,8 @@ export interface WaitOptions {
 export type RequestOptions = Omit<PublishOptions, 'ttlMs'> & WaitOptions
 
 const UNREADABLE_PAUSE_MS = 200
+// A node checks the permissions first, and then refuses this offset without asking the leader of any partition.
+const NO_OFFSET = -1n
 
 /** A stored job, whose result has the type R. */
 export class Job<R = unknown> {
@@ -45,8 +47,11 @@ export class Job<R = unknown> {
    * Throws `JOB_FAILED` or `JOB_EXPIRED` if the job ended otherwise. After `TIMEOUT`, the job is still in its queue.
    */
   async result(options: WaitOptions = {}): Promise<Payload<R>> {
-    const what = `the job at ${describe(this.id)}`
-    return within(this.#connection, options, what, signal => awaitResult(this.#connection, this.id, signal))
+    try {
+      return await within(this.#connection, options, 'it', signal => awaitResult(this.#connection, this.id, signal))
+    } catch (error) {
+      throw aboutJob(this.id, error)
+    }
   }
 }
 
@@ -54,35 +59,44 @@ export class Submitter {
   readonly #connection: Connection
   readonly #producer: Producer
   readonly #queues = new Map<string, Promise<void>>()
+  readonly #readableQueues = new Map<string, Promise<void>>()
+  /** The queues that the user was not allowed to create, and whose results it may be denied too. */
+  readonly #denied = new Set<string>()
 
   constructor(connection: Connection, producer: Producer) {
     this.#connection = connection
     this.#producer = producer
   }
 
-  async submit(topic: string, group: string, value: Value, options: PublishOptions): Promise<JobId> {
+  async submit(
+    topic: string,
+    group: string,
+    value: Value,
+    options: PublishOptions,
+    { needsResult = false } = {},
+  ): Promise<JobId> {
     const queue = `${topic}/${group}`
     const record = outgoing(value, options)
     addHeader(record, 'highwater-queue', queue)
-    if (!this.#queues.has(queue)) {
-      const created = this.#createQueue(topic, group)
-      this.#queues.set(queue, created)
-      created.catch(() => this.#queues.delete(queue))
-    }
-    const position = await this.#producer.publish(topic, record, this.#queues.get(queue))
+    const created = once(this.#queues, queue, () => this.#createQueue(topic, group))
+    const check = () => created.then(() => this.#checkReadable(topic, group))
+    const ready = needsResult ? once(this.#readableQueues, queue, check) : created
+    const position = await this.#producer.publish(topic, record, ready)
     return { ...position, group }
   }
 
   async request<R>(topic: string, group: string, value: Value, options: RequestOptions): Promise<Payload<R>> {
     const { timeoutMs = this.#connection.timeoutMs, signal, ...publishing } = options
     const what = `the request to ${topic}/${group}`
+    let id: JobId | undefined
     try {
       return await within(this.#connection, { timeoutMs, signal }, what, async deadline => {
-        const id = await this.submit(topic, group, value, { ttlMs: timeoutMs, ...publishing })
+        id = await this.submit(topic, group, value, { ttlMs: timeoutMs, ...publishing }, { needsResult: true })
         return awaitResult<R>(this.#connection, id, deadline)
       })
     } catch (error) {
-      throw hasCode(error, 'JOB_EXPIRED') ? timedOut(what, timeoutMs) : error
+      if (!id) throw error
+      throw aboutJob(id, hasCode(error, 'JOB_EXPIRED') ? timedOut(what, timeoutMs) : error)
     }
   }
 
@@ -92,10 +106,42 @@ export class Submitter {
       await this.#connection.call(QueueService.method.setQueue, { topic, group, ifMissing: true })
     } catch (error) {
       // A sender may be allowed only to write to the topic.
-      if (hasCode(error, 'PERMISSION_DENIED')) return
-      throw error instanceof HighwaterError ? withMayBeDone(error, false) : error
+      if (hasCode(error, 'PERMISSION_DENIED')) this.#denied.add(`${topic}/${group}`)
+      else throw error instanceof HighwaterError ? withMayBeDone(error, false) : error
     }
   }
+
+  /** Throws unless the user may read the group's results. */
+  async #checkReadable(topic: string, group: string): Promise<void> {
+    if (!this.#denied.has(`${topic}/${group}`)) return
+    try {
+      await this.#connection.call(QueueService.method.describeMessage, { topic, group, offset: NO_OFFSET })
+    } catch (error) {
+      if (!(error instanceof HighwaterError)) throw error
+      if (error.retryable || error.code === 'PERMISSION_DENIED') throw withMayBeDone(error, false)
+    }
+  }
+}
+
+/** Runs a step once for each queue, and again if it has failed. */
+function once(steps: Map<string, Promise<void>>, queue: string, run: () => Promise<void>): Promise<void> {
+  let step = steps.get(queue)
+  if (!step) {
+    step = run()
+    steps.set(queue, step)
+    step.catch(() => steps.delete(queue))
+  }
+  return step
+}
+
+/** Once a job is stored, a worker may have run it, whatever has ended the wait. */
+function aboutJob(id: JobId, cause: unknown): unknown {
+  if (!(cause instanceof HighwaterError)) return cause
+  const hasEnded = cause.code === 'JOB_FAILED' || cause.code === 'JOB_EXPIRED'
+  const message = hasEnded ? cause.message : `the job at ${describe(id)} may be done or may still run: ${cause.message}`
+  const error = new HighwaterError(message, cause.code, { retryable: cause.retryable, mayBeDone: true })
+  error.job = id
+  return error
 }
 
 async function within<T>(
@@ -131,7 +177,8 @@ async function awaitResult<R>(connection: Connection, id: JobId, signal: AbortSi
       answer = await connection.call(QueueService.method.describeMessage, request, { signal, timeoutMs: Infinity })
     } catch (error) {
       // A stored job is not readable yet at a new leader, or behind an open transaction.
-      if (!hasCode(error, 'OFFSET_OUT_OF_RANGE')) throw error
+      // If the sender was not allowed to create the group, the first worker does.
+      if (!hasCode(error, 'OFFSET_OUT_OF_RANGE', 'UNKNOWN_GROUP')) throw error
       await pause(UNREADABLE_PAUSE_MS, signal)
       continue
     }
@@ -152,7 +199,6 @@ function throwIfFailed(id: JobId, status: MessageStatus): void {
   }
   // An older node does not say how a message ended.
   if (status.ending !== MessageEnding.ACKED && status.ending !== MessageEnding.UNSPECIFIED) {
-    const mayBeDone = status.ending === MessageEnding.FORGOTTEN
-    throw new HighwaterError(`${job} was ${MessageEnding[status.ending]?.toLowerCase()}`, 'JOB_FAILED', { mayBeDone })
+    throw new HighwaterError(`${job} was ${MessageEnding[status.ending]?.toLowerCase()}`, 'JOB_FAILED')
   }
 }

@@ -106,6 +106,15 @@ export async function handle<T>(
 }
 
 function reasonOf(error: unknown): string {
-  const text = typeof error === 'string' || error instanceof Error ? String(error) : inspect(error)
-  return text.slice(0, REASON_LENGTH_MAX)
+  const format = typeof error === 'string' || error instanceof Error ? String : inspect
+  return errorText(error, format).slice(0, REASON_LENGTH_MAX)
+}
+
+/** Formatting an error runs the application's code, which may throw too. */
+export function errorText(error: unknown, format: (error: unknown) => string = inspect): string {
+  try {
+    return format(error)
+  } catch {
+    return 'an error that cannot be converted to text'
+  }
 }

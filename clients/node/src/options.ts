@@ -1,4 +1,5 @@
 // Checks of arguments. Programs in plain JavaScript have no compiler to find a misspelt option.
+import { inspect } from 'node:util'
 
 /** Node.js runs a timer with a longer delay at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
@@ -16,6 +17,7 @@ export function checkInteger(
   max = Number.MAX_SAFE_INTEGER,
 ): void {
   if (value === undefined) return
+  if (typeof value !== 'number') throw new TypeError(`${name} must be a number, not ${inspect(value)}`)
   if (!Number.isInteger(value) || value < min || value > max) {
     throw new RangeError(`${name} must be an integer from ${min} to ${max}, not ${value}`)
   }

@@ -56,11 +56,16 @@ export class Payload<T = unknown> {
 
   /** Parses the value as JSON. The type is not checked at run time. */
   json(): T {
+    if (this.value === null) throw new DecodeError(this, this.whyNoValue())
     try {
       return JSON.parse(this.text())
     } catch (error) {
       throw new DecodeError(this, error)
     }
+  }
+
+  protected whyNoValue(): string {
+    return 'the worker left no result, or the result has expired'
   }
 }
 
@@ -91,6 +96,10 @@ export class TopicRecord<T = unknown> extends Payload<T> implements Position {
   /** Returns the first header with this name as text. */
   header(name: string): string | undefined {
     return this.headers.find(header => header[0] === name)?.[1]?.toString()
+  }
+
+  protected override whyNoValue(): string {
+    return `the record at ${describe(this)} has no value`
   }
 }
 

@@ -1,5 +1,4 @@
 // A worker of a queue group: it takes messages, runs a handler for each, and stops gracefully.
-import { inspect } from 'node:util'
 import type { Send } from './channel.js'
 import type { Connection } from './connection.js'
 import {
@@ -9,7 +8,7 @@ import {
   type WorkResponse,
 } from './generated/highwater/v1/queue_pb.js'
 import { Lease } from './lease.js'
-import { type Handler, handle } from './message.js'
+import { errorText, type Handler, handle } from './message.js'
 import { checkInteger, refuseUnknown, TIMER_MS_MAX } from './options.js'
 import { Outbox } from './outbox.js'
 import { describe } from './record.js'
@@ -37,8 +36,9 @@ interface Stream {
 
 // While this many outcomes are unconfirmed, no more messages are requested.
 const UNCONFIRMED_MAX = 1_000
-// How long a stopping worker waits for a node to confirm its last outcomes.
-const CONFIRM_MS = 10_000
+// How long a stopping worker waits for a node to confirm its last outcomes: the rest of `drainMs`, within these limits.
+const CONFIRM_MS_MIN = 2_000
+const CONFIRM_MS_MAX = 10_000
 
 /** A worker of a queue group; see `Client.worker`. */
 export class Worker<T = unknown> {
@@ -55,6 +55,7 @@ export class Worker<T = unknown> {
   #running: Promise<void> | undefined
   #isStopping = false
   #update: NodeJS.Immediate | undefined
+  #drainEndsAt: number | undefined
   #drainTimer: NodeJS.Timeout | undefined
   #confirmTimer: NodeJS.Timeout | undefined
 
@@ -151,7 +152,7 @@ export class Worker<T = unknown> {
     this.#leases.add(lease)
     await handle(handler, message, error => {
       if (!message.signal.aborted)
-        logger.warn(`attempt ${message.attempt} at ${describe(message)} failed: ${inspect(error)}`)
+        logger.warn(`attempt ${message.attempt} at ${describe(message)} failed: ${errorText(error)}`)
     })
     this.#leases.delete(lease)
     this.#scheduleUpdate()
@@ -182,10 +183,13 @@ export class Worker<T = unknown> {
   }
 
   #continueStopping(): void {
+    this.#drainEndsAt ??= performance.now() + this.#drainMs
     if (this.#leases.size > 0) {
       this.#drainTimer ??= setTimeout(() => this.#abandonHandlers(), this.#drainMs)
     } else if (this.#stream || this.#outbox.size > 0) {
-      this.#confirmTimer ??= setTimeout(() => this.#finished.abort(), CONFIRM_MS)
+      const leftMs = this.#drainEndsAt - performance.now()
+      const confirmMs = Math.max(CONFIRM_MS_MIN, Math.min(leftMs, CONFIRM_MS_MAX))
+      this.#confirmTimer ??= setTimeout(() => this.#finished.abort(), confirmMs)
     } else {
       this.#finished.abort()
     }

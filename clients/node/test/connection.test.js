@@ -33,7 +33,19 @@ test('a user logs in with a password, a token, or a token file that changes', as
   const [{ secret }] = await command('token create ci shop', admin)
   const shop = clientOf(t, address, { token: secret })
   assert.equal(await shop.createTopic('orders'), false)
-  assert.equal((await shop.submit('orders', 'billing', 'x')).id.offset, 0)
+  const code = 'PERMISSION_DENIED'
+  await assert.rejects(shop.request('orders', 'billing', 'x', { key: 'k' }), { code, mayBeDone: false })
+  const job = await shop.submit('orders', 'billing', 'x', { key: 'k' })
+  assert.equal(job.id.offset, 0, 'the refused request was stored')
+  await assert.rejects(job.result(), { code, mayBeDone: true, job: job.id, message: /offset 0 may be done/ })
+
+  await command('acl allow shop read group:billing', admin)
+  // The group comes only with its first worker.
+  await assert.rejects(job.result({ timeoutMs: 300 }), { code: 'TIMEOUT', job: job.id })
+  const worker = clientOf(t, address, { user: 'admin', password }).worker('orders', 'billing')
+  worker.run(() => 'paid')
+  assert.equal((await shop.request('orders', 'billing', 'x')).text(), 'paid')
+  await worker.stop()
   await assert.rejects(shop.createTopic('other'), { code: 'PERMISSION_DENIED' })
 
   const tokenFile = `${await temporaryFolder(t)}/token`

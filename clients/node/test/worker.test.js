@@ -1,6 +1,7 @@
 // Workers and jobs. tests/client_scenarios adds killed and frozen nodes, long handlers and SIGTERM.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { clientOf, node, numbers, setUp, startProgram, startRelay, test, until } from './support.js'
 
 test('a failed job is retried, and another client gets its result', async t => {
@@ -24,11 +25,16 @@ test('the sender learns why its job is a dead letter', async t => {
   client.worker(topic, 'g').run(message => {
     if (message.json() === 1) message.reject('no address')
     if (message.json() === 2) throw new Error('no stock')
+    if (message.json() === 4) throw Object.assign(new Error(), { toString: assert.fail })
   })
   for (const [value, message] of Object.entries({ 1: /no address/, 2: /no stock/, '{': /cannot be decoded/ })) {
     await assert.rejects(client.request(topic, 'g', value), { code: 'JOB_FAILED', message })
   }
-  assert.equal((await client.request(topic, 'g', 3)).value, null)
+  const absent = await client.request(topic, 'g', 3)
+  assert.equal(absent.value, null)
+  assert.throws(() => absent.json(), /left no result, or the result has expired/)
+  await assert.rejects(client.request(topic, 'g', null), /has no value/)
+  await assert.rejects(client.request(topic, 'g', 4), { mayBeDone: true, message: /cannot be converted to text/ })
 })
 
 test('a request expires with its timeout, but a job stays', async t => {
@@ -124,4 +130,24 @@ test('a worker that the cluster refuses throws, and leaves no signal handler', a
   const worker = clientOf(t, node.address).worker('missing', 'g')
   await assert.rejects(worker.run(String), { code: 'UNKNOWN_TOPIC' })
   assert.equal(process.listenerCount('SIGTERM'), listeners)
+})
+
+test('drainMs also limits the wait for a node that does not answer', async t => {
+  const relay = await startRelay(t)
+  const { client, topic, warnings } = await setUp(t, { address: relay.address })
+  await client.submit(topic, 'g', 'x')
+  const worker = client.worker(topic, 'g', { drainMs: 10 })
+  const running = worker.run(() => {
+    relay.mode = 'drop answers'
+    worker.stop()
+  })
+  await until(() => relay.mode === 'drop answers')
+  // Both timers are in this process, so their order does not depend on the machine's speed.
+  assert.equal(await Promise.race([running, sleep(9_000, 'still running', { ref: false })]), undefined)
+  assert.match(warnings.join(), /no node confirmed/)
+})
+
+test('a number in quotes is shown in quotes', async t => {
+  const options = JSON.parse('{"delayMs": "1200"}')
+  await assert.rejects(clientOf(t, node.address).submit('t', 'g', 'x', options), /must be a number, not '1200'/)
 })

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 import pytest
 from conftest import Node
@@ -63,3 +64,41 @@ async def test_concurrent_requests_get_their_own_replies(node: Node, client: hig
         async with highwater.AsyncClient(node.address) as sender:
             replies = await asyncio.gather(*(sender.request(topic, "math", text) for text in "12346"))
     assert [reply.json()["quotient"] for reply in replies] == [12, 6, 4, 3, 2]
+
+
+def test_only_a_result_is_awaited_without_a_timeout(client: highwater.Client, topic: str) -> None:
+    """A request needs its timeout as a time to live."""
+    with testing.running(client.worker(topic, "math"), divide):
+        assert client.result(client.submit(topic, "math", "4"), timeout=None).json() == {"quotient": 3}
+    for call in (client.publish, client.submit, client.request):
+        with pytest.raises(TypeError, match="timeout must be a number of seconds, not None"):
+            call(topic, "math", "4", timeout=None)  # type: ignore[arg-type]
+
+
+def test_a_request_needs_the_permission_for_its_result(
+    start: Callable[..., Node], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Without it, nothing is stored. An error about a stored job names the job."""
+    node = start()
+    node.run("topic", "create", "sums", "--partitions", "1")
+    monkeypatch.setenv("HIGHWATER_PASSWORD", node.run("user", "create", "admin")[0]["password"])
+    monkeypatch.setenv("HIGHWATER_USER", "admin")
+    password = node.run("user", "create", "shop")[0]["password"]
+    node.run("acl", "allow", "shop", "write", "topic:sums")
+    with (
+        highwater.Client(node.address) as admin,
+        highwater.Client(node.address, user="shop", password=password) as shop,
+    ):
+        with pytest.raises(highwater.HighwaterError, match="PERMISSION_DENIED") as error:
+            shop.request("sums", "math", "4")
+        assert not error.value.may_be_done
+        job = shop.submit("sums", "math", "4")
+        assert job.offset == 0
+        with pytest.raises(highwater.HighwaterError, match=r"sums/math/0/0.*PERMISSION_DENIED") as error:
+            shop.result(job)
+        assert error.value.may_be_done
+        assert error.value.job == job
+
+        node.run("acl", "allow", "shop", "read", "group:math")
+        with testing.running(admin.worker("sums", "math"), divide):
+            assert shop.request("sums", "math", "6").json() == {"quotient": 2}

@@ -25,6 +25,13 @@ from highwater.testing import Outcome
         (lambda message: message.json()["price"], Outcome("fail", "KeyError: 'price'")),
         (lambda message: message.fail("busy", message.attempt), Outcome("fail", "busy", retry_after=3)),
         (lambda message: message.reject(message.header("tenant")), Outcome("reject", "shop")),
+        (lambda message: message.reject(ValueError("no price")), Outcome("reject", "ValueError: no price")),
+        (lambda message: message.fail(OSError("\ud83d")), Outcome("fail", r"OSError: \ud83d")),
+        (lambda message: message.ack(450), Outcome("ack", result=highwater.Result(b"450", "application/json"))),
+        (
+            lambda message: message.ack(result=False),
+            Outcome("ack", result=highwater.Result(b"false", "application/json")),
+        ),
         (lambda message: [message.release(), message.ack()], Outcome("release")),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import numbers
 import os
 import time
 from collections.abc import AsyncGenerator, Mapping
@@ -11,7 +12,7 @@ from collections.abc import AsyncGenerator, Mapping
 from highwater._access import Access, Login
 from highwater._connection import Connection
 from highwater._errors import HighwaterError
-from highwater._jobs import Job, JobError, JobTimeoutError, Result, wait_for_result
+from highwater._jobs import Job, JobError, JobTimeoutError, Queues, Result, wait_for_result
 from highwater._reader import Start, read, replay
 from highwater._record import Data, Headers, Position, Record, Value, header_pairs, to_wire
 from highwater._subscription import consume
@@ -20,6 +21,12 @@ from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
 
 _RECORD_BYTES_MAX = 17 << 20  # no topic allows more
 _QUEUE_HEADER = "highwater-queue"
+
+
+def _check_timeout(timeout: object) -> None:
+    if not isinstance(timeout, numbers.Real):
+        message = f"timeout must be a number of seconds, not {timeout!r}"
+        raise TypeError(message)
 
 
 class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
@@ -49,7 +56,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     ) -> None:
         login = Login(user, password, token, token_file)
         self._connection = Connection(servers, Access(login, ca, certificate, certificate_key))
-        self._known_queues: set[tuple[str, str]] = set()
+        self._queues = Queues(self._connection)
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
@@ -99,11 +106,13 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     ) -> Position:
         """Publish a record, and return its position once a majority of the replicas has it on disk.
 
-        A dict or a list is sent as JSON, with the header `content-type`. A number in a header is sent as text.
+        A dict, list, number or bool is sent as JSON, with the header `content-type`.
+        A number in a header is sent as text.
 
         Records with the same key stay in order. If the answer is lost, the record is sent again and may then be there
         twice; with `may_repeat=False` that is an error instead.
         """
+        _check_timeout(timeout)
         records = produce_pb2.PlainRecords(records=[to_wire(value, key, headers)])
         request = produce_pb2.ProduceRequest(topic=topic, partition=partition, records=records)
         if (size := records.ByteSize()) > _RECORD_BYTES_MAX:
@@ -179,8 +188,9 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
 
         The group is created if it is missing. The topic's other queue groups skip the job.
         """
+        _check_timeout(timeout)
         deadline = time.monotonic() + timeout
-        await self._ensure_queue(topic, group, timeout)
+        await self._queues.ensure(topic, group, deadline)
         # Headers that were copied from another job name that job's queue.
         pairs = [pair for pair in header_pairs(headers) if pair[0] != _QUEUE_HEADER]
         pairs.append((_QUEUE_HEADER, f"{topic}/{group}"))
@@ -188,24 +198,15 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         position = await self.publish(topic, value, key, headers=pairs, timeout=left, may_repeat=may_repeat)
         return Job(topic, group, position.partition, position.offset)
 
-    async def _ensure_queue(self, topic: str, group: str, seconds: float) -> None:
-        if (topic, group) in self._known_queues:
-            return
-        request = queue_pb2.SetQueueRequest(topic=topic, group=group, if_missing=True)
-        try:
-            await self._connection.call(queue_pb2.SetQueueResponse, request, seconds=seconds)
-        except HighwaterError as error:
-            # For a sender that may only write, the first worker creates the group.
-            if error.code != "PERMISSION_DENIED":
-                raise
-        self._known_queues.add((topic, group))
-
-    async def result(self, job: Job, *, timeout: float = 30) -> Result:
+    async def result(self, job: Job, *, timeout: float | None = 30) -> Result:
         """Wait until a worker has acked a job, and return its result. With `timeout=0`, ask only once.
 
         Raises `JobError` if the job has ended in another way, for example as a dead letter. Raises `JobTimeoutError`
-        after `timeout` seconds; the job then stays in its queue, and the call can be repeated.
+        after `timeout` seconds; the job then stays in its queue, and the call can be repeated. None sets no limit.
         """
+        if timeout is None:
+            timeout = math.inf
+        _check_timeout(timeout)
         return await wait_for_result(self._connection, job, time.monotonic() + timeout)
 
     async def request(
@@ -222,6 +223,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
 
         Unless it has the header `ttl`, the request expires with the timeout, so that no worker begins it later.
         """
+        _check_timeout(timeout)
         if not 0 < timeout < math.inf:
             message = f"the timeout of a request must be a finite number of seconds above 0, not {timeout}"
             raise ValueError(message)
@@ -229,7 +231,8 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         pairs = header_pairs(headers)
         if all(name != "ttl" for name, _ in pairs):
             pairs.append(("ttl", math.ceil(timeout * 1_000)))
-        job = await self.submit(topic, group, value, key, headers=pairs, timeout=timeout)
+        await self._queues.ensure_readable(topic, group, deadline)
+        job = await self.submit(topic, group, value, key, headers=pairs, timeout=deadline - time.monotonic())
         try:
             return await wait_for_result(self._connection, job, deadline)
         except JobError as error:

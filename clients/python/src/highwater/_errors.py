@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import grpc
 
 from highwater.v1 import common_pb2
+
+if TYPE_CHECKING:
+    from highwater._jobs import Job
 
 # After these errors of a server, the request may have been carried out.
 _UNDECIDED = {"INTERNAL", "STORAGE_FAILED", "OUTCOME_UNKNOWN"}
@@ -31,6 +36,8 @@ class HighwaterError(Exception):
     """Whether the same call may succeed later."""
     may_be_done: bool
     """Whether the operation may have taken effect despite the error."""
+    job: Job | None = None
+    """The stored job, if the error came during the wait for its result."""
 
     def __init__(self, message: str, code: str, *, retryable: bool = False, may_be_done: bool = False) -> None:
         super().__init__(message)

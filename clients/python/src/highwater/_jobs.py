@@ -15,6 +15,8 @@ from highwater.v1 import queue_pb2
 # A new leader may not have reached the job's offset yet, and the group may come only with its first worker.
 _NOT_YET = {"OFFSET_OUT_OF_RANGE", "UNKNOWN_GROUP"}
 _PAUSE_SECONDS = 0.1
+# A node checks the permissions first, and then refuses this offset without asking the leader of any partition.
+_NO_OFFSET = -1
 # The time for the answer to a request that has waited until the deadline.
 _ANSWER_SECONDS = 1.0
 # An older node does not say how a message has ended.
@@ -65,7 +67,7 @@ class JobError(HighwaterError):
         message = f"the job {job} has ended in the state '{state}'"
         if reason:
             message += f": {reason}"
-        super().__init__(message, "JOB_FAILED", may_be_done=state == "forgotten")
+        super().__init__(message, "JOB_FAILED", may_be_done=True)
         self.job = job
         self.state = state
         self.reason = reason
@@ -84,6 +86,45 @@ class JobTimeoutError(HighwaterError, TimeoutError):
         self.job = job
 
 
+class Queues:
+    """Prepares each queue group for jobs, once."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._known: set[tuple[str, str]] = set()
+        self._readable: set[tuple[str, str]] = set()
+
+    async def ensure(self, topic: str, group: str, deadline: float) -> None:
+        """Create the group if it is missing, and if the user may."""
+        if (topic, group) in self._known:
+            return
+        request = queue_pb2.SetQueueRequest(topic=topic, group=group, if_missing=True)
+        try:
+            await self._connection.call(queue_pb2.SetQueueResponse, request, seconds=deadline - time.monotonic())
+        except HighwaterError as error:
+            # For a sender that may not read the topic, the first worker creates the group.
+            if error.code != "PERMISSION_DENIED":
+                error.may_be_done = False  # no job was sent
+                raise
+        else:
+            self._readable.add((topic, group))
+        self._known.add((topic, group))
+
+    async def ensure_readable(self, topic: str, group: str, deadline: float) -> None:
+        """Do the same, and raise an error unless the user may read the group's results."""
+        await self.ensure(topic, group, deadline)
+        if (topic, group) in self._readable:
+            return
+        request = queue_pb2.DescribeMessageRequest(topic=topic, group=group, offset=_NO_OFFSET)
+        try:
+            await self._connection.call(queue_pb2.DescribeMessageResponse, request, seconds=deadline - time.monotonic())
+        except HighwaterError as error:
+            if error.retryable or error.code == "PERMISSION_DENIED":
+                error.may_be_done = False  # no job was sent
+                raise
+        self._readable.add((topic, group))
+
+
 async def wait_for_result(connection: Connection, job: Job, deadline: float) -> Result:
     """Ask for the state of a job until it has ended, and at least once."""
     request = queue_pb2.DescribeMessageRequest(**job._asdict())
@@ -94,7 +135,7 @@ async def wait_for_result(connection: Connection, job: Job, deadline: float) -> 
             answer = await connection.call(queue_pb2.DescribeMessageResponse, request, seconds=left + _ANSWER_SECONDS)
         except HighwaterError as error:
             if not error.retryable and error.code not in _NOT_YET:
-                raise
+                raise _unreadable(job, error) from error
             if time.monotonic() >= deadline:
                 raise JobTimeoutError(job, str(error)) from error
             await asyncio.sleep(_PAUSE_SECONDS)
@@ -103,6 +144,13 @@ async def wait_for_result(connection: Connection, job: Job, deadline: float) -> 
             return _result(job, answer)
         if time.monotonic() >= deadline:
             raise JobTimeoutError(job)
+
+
+def _unreadable(job: Job, cause: HighwaterError) -> HighwaterError:
+    message = f"the job {job} may be done or may still run, but its state cannot be read: {cause}"
+    error = HighwaterError(message, cause.code, may_be_done=True)
+    error.job = job
+    return error
 
 
 def _result(job: Job, answer: queue_pb2.DescribeMessageResponse) -> Result:

@@ -18,7 +18,7 @@ except ImportError:
     HAS_TRACES = False
 
 Data: TypeAlias = bytes | str
-Value: TypeAlias = Data | Mapping[str, Any] | list[Any]
+Value: TypeAlias = Data | Mapping[str, Any] | list[Any] | float
 HeaderValue: TypeAlias = Data | float | None
 Headers: TypeAlias = Mapping[str, HeaderValue] | Iterable[tuple[str, HeaderValue]]
 Fields: TypeAlias = tuple[str, int, int, int, bytes | None, bytes | None, list[tuple[str, bytes | None]]]
@@ -78,11 +78,11 @@ def _bytes(data: Data | None) -> bytes | None:
 
 def encode(value: Value) -> tuple[bytes, str]:
     """Return the bytes of a value, and their media type if that is known."""
-    if isinstance(value, Mapping | list):
-        plain = value if isinstance(value, list) else dict(value)
+    if isinstance(value, Mapping | list | int | float):
+        plain = dict(value) if isinstance(value, Mapping) else value
         return json.dumps(plain, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode(), _JSON
     if not isinstance(value, bytes | str):
-        message = f"a value must be bytes, str, dict or list, not {type(value).__name__}"
+        message = f"a value must be bytes, str, dict, list, int, float or bool, not {type(value).__name__}"
         raise TypeError(message)
     return value.encode() if isinstance(value, str) else value, ""
 

@@ -17,8 +17,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from highwater._client import AsyncClient
 from highwater._handler import check, complete
 from highwater._interruptible import Interruptible
-from highwater._record import trace_of
-from highwater._worker import AsyncWorker, Message, stopped_by_signals
+from highwater._worker import AsyncWorker, Message, settling, stopped_by_signals
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -96,14 +95,9 @@ def _plain(
 def _handle(call: Interruptible, handler: Callable[[Message], object], message: Message, future: Future[None]) -> None:
     if not future.set_running_or_notify_cancel():
         return
-    try:
-        with trace_of(message):
-            call.run(lambda: complete(handler(message)))
-    except asyncio.CancelledError:
-        message.release()
-    except Exception as error:
-        future.set_exception(error)
-        return
+    # The error is handled in this thread, because a future of asyncio cannot carry every exception.
+    with settling(message):
+        call.run(lambda: complete(handler(message)))
     future.set_result(None)
 
 

@@ -44,6 +44,7 @@ class Message(Record):
     _token: bytes = field(repr=False)
     _report: Callable[[Message, queue_pb2.Outcome], None] = field(repr=False)
     _is_settled: bool = field(default=False, repr=False)
+    _is_cancelled: bool = field(default=False, repr=False, compare=False)
     # The end of the lease that the server has confirmed, and the one that the handler has asked for.
     _ends_at: float = field(default=0, repr=False, compare=False)
     _asked_until: float = field(default=0, repr=False, compare=False)
@@ -52,8 +53,8 @@ class Message(Record):
     def ack(self, result: Value | None = None, *, keep_for: float = 3_600) -> None:
         """Finish the message: no worker of the group gets it again.
 
-        Whoever submitted the job can get `result`, a dict or a list as JSON, for `keep_for` seconds. It is limited to
-        64 KiB and to seven days.
+        Whoever submitted the job can get `result` for `keep_for` seconds. It is limited to 64 KiB and to seven days.
+        A dict, list, number or bool is stored as JSON.
         """
         if result is None:
             self._settle(ack={})
@@ -72,14 +73,14 @@ class Message(Record):
         """Give the message back to the queue. The attempt does not count."""
         self._settle(release={})
 
-    def fail(self, reason: str = "", retry_after: float | None = None) -> None:
+    def fail(self, reason: str | BaseException = "", retry_after: float | None = None) -> None:
         """Retry it after this many seconds or the group's back-off. Too many failures make it a dead letter."""
         pause = {} if retry_after is None else {"retry_after_ms": int(retry_after * 1_000)}
-        self._settle(fail={"reason": reason[:_REASON_LENGTH_MAX], **pause})
+        self._settle(fail={"reason": _reason_text(reason), **pause})
 
-    def reject(self, reason: str = "") -> None:
+    def reject(self, reason: str | BaseException = "") -> None:
         """Make the message a dead letter at once, because retrying is pointless."""
-        self._settle(reject={"reason": reason[:_REASON_LENGTH_MAX]})
+        self._settle(reject={"reason": _reason_text(reason)})
 
     def extend(self, seconds: float) -> None:
         """Lease it for this many seconds, for a process that may freeze: otherwise the worker extends leases itself."""
@@ -140,8 +141,9 @@ class AsyncWorker:
                 while self._handlers:  # they continue after their outcomes
                     await asyncio.wait(self._handlers)
         finally:
-            for task in [extender, *self._handlers]:
-                task.cancel()
+            extender.cancel()
+            for task in self._handlers:
+                self._cancel(task)
         if self._outbox or self._unanswered:
             log.warning("the server did not confirm all outcomes: some messages may be redelivered")
 
@@ -155,7 +157,13 @@ class AsyncWorker:
         log.info("stopping, with %d messages in progress", len(self._handlers))
         self._wake.set()
         for task in self._handlers:
-            asyncio.get_running_loop().call_later(self._drain, task.cancel)
+            asyncio.get_running_loop().call_later(self._drain, self._cancel, task)
+
+    def _cancel(self, task: asyncio.Task[None]) -> None:
+        """Cancel a handler. The mark tells this from a `CancelledError` of the handler's own, which is a failure."""
+        if message := self._handlers.get(task):
+            message._is_cancelled = True
+            task.cancel()
 
     async def _extend_leases(self) -> None:
         while True:
@@ -259,15 +267,18 @@ class AsyncWorker:
             message.lease, message._is_settled = 0, True
             log.warning("the lease of %s is lost, and its handler is cancelled: %s", message.position, reason)
             for task in [task for task, held in self._handlers.items() if held is message]:
-                task.cancel()
+                self._cancel(task)
 
     async def _handle(self, message: Message, handler: Callable[[Message], Awaitable[object]]) -> None:
         with settling(message):
             await complete_async(await handler(message))
 
     def _finish(self, task: asyncio.Task[None]) -> None:
-        if timer := self._handlers.pop(task)._timer:
-            timer.cancel()
+        message = self._handlers.pop(task)
+        if message._timer:
+            message._timer.cancel()
+        # A task that was cancelled before it began has no outcome yet, and the drain would wait for one.
+        message.release()
         self._wake.set()
 
     def _report(self, message: Message, outcome: queue_pb2.Outcome) -> None:
@@ -286,13 +297,41 @@ def settling(message: Message) -> Iterator[None]:
     try:
         with trace_of(message):
             yield
-    except asyncio.CancelledError:
-        message.release()
+    except asyncio.CancelledError as error:
+        if message._is_cancelled:
+            message.release()
+        else:
+            _fail(message, error)
     except Exception as error:
-        log.warning("attempt %d at %s failed", message.attempt, message.position, exc_info=True)
-        message.fail(f"{type(error).__name__}: {error}")
+        _fail(message, error)
+    except (KeyboardInterrupt, GeneratorExit):  # the process is ending, and the lost connection fails the attempt
+        raise
+    except BaseException as error:  # such as SystemExit, which is not the worker's to swallow
+        message.fail(error)
+        raise
     else:
         message.ack()
+
+
+def _fail(message: Message, error: BaseException) -> None:
+    # Formatting the error runs the application's code, which may fail too.
+    with contextlib.suppress(Exception):
+        log.warning("attempt %d at %s failed", message.attempt, message.position, exc_info=error)
+    message.fail(error)
+
+
+def _reason_text(reason: object) -> str:
+    """Return any reason as text that a node accepts: short, and valid in UTF-8."""
+    if isinstance(reason, bytes):
+        reason = reason.decode(errors="replace")
+    kind = type(reason).__name__
+    try:
+        text = reason if isinstance(reason, str) else str(reason)
+    except Exception:
+        text = f"<str() of {kind} failed>"
+    if isinstance(reason, BaseException):
+        text = f"{kind}: {text}"
+    return text.encode(errors="backslashreplace").decode()[:_REASON_LENGTH_MAX]
 
 
 @contextlib.contextmanager

@@ -25,6 +25,9 @@ pub use error::JobError;
 pub(crate) use job::LONG_POLLS_MAX;
 pub use job::{Job, JobId, JobResult};
 
+/// A node checks the permissions first, and then refuses this offset without asking the leader of any partition.
+const NO_OFFSET: i64 = -1;
+
 /// Submits jobs to a queue group. Created by [`Client::jobs`]; cheap to clone, and meant to be shared, because it has a
 /// producer of its own.
 ///
@@ -49,13 +52,22 @@ pub struct Jobs {
     producer: Producer,
     topic: Arc<str>,
     group: Arc<str>,
-    group_created: Arc<OnceCell<()>>,
+    /// Holds whether the user was allowed to create the group.
+    group_created: Arc<OnceCell<bool>>,
+    results_readable: Arc<OnceCell<()>>,
 }
 
 impl Jobs {
     pub(crate) fn new(client: Client, topic: String, group: String) -> Self {
         let producer = client.producer().build();
-        Self { client, producer, topic: topic.into(), group: group.into(), group_created: Arc::default() }
+        Self {
+            client,
+            producer,
+            topic: topic.into(),
+            group: group.into(),
+            group_created: Arc::default(),
+            results_readable: Arc::default(),
+        }
     }
 
     /// Stores a job, and returns when it is on disk. The other queue groups of the topic skip it.
@@ -78,7 +90,8 @@ impl Jobs {
     /// whose sender has given up. A handler that has begun is not cancelled.
     ///
     /// # Errors
-    /// The same as for [`submit`](Self::submit) and [`Job::result`].
+    /// The same as for [`submit`](Self::submit) and [`Job::result`]. If the user may not read the group's results, the
+    /// job is not submitted.
     pub async fn request(&self, mut record: Record, timeout: Duration) -> Result<JobResult, JobError> {
         let timeout = finite(timeout);
         let deadline = clock::now() + timeout;
@@ -86,7 +99,11 @@ impl Jobs {
         if !has_own_ttl {
             record = record.ttl(timeout);
         }
-        let Ok(submitted) = tokio::time::timeout_at(deadline, self.submit(record)).await else {
+        let submitting = async {
+            self.results_readable.get_or_try_init(|| self.check_readable()).await.map_err(JobError::Queue)?;
+            self.submit(record).await
+        };
+        let Ok(submitted) = tokio::time::timeout_at(deadline, Box::pin(submitting)).await else {
             return Err(JobError::TimedOut { job: None, after: timeout, last: None });
         };
         let job = submitted?;
@@ -111,7 +128,26 @@ impl Jobs {
         Job::new(self.client.clone(), id)
     }
 
-    async fn create_group(&self) -> Result<(), RequestError> {
+    /// Fails unless the user may read the group's results.
+    async fn check_readable(&self) -> Result<(), RequestError> {
+        let may_create = *self.group_created.get_or_try_init(|| self.create_group()).await?;
+        if may_create {
+            return Ok(());
+        }
+        let message = v1::DescribeMessageRequest {
+            topic: self.topic.to_string(),
+            group: self.group.to_string(),
+            offset: NO_OFFSET,
+            ..v1::DescribeMessageRequest::default()
+        };
+        match request(&self.client.shared, RetryPolicy::Idempotent, message).await {
+            Err(error) if error.is_retryable() || error.code() == Some(ErrorCode::PermissionDenied) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates the group if it is missing, and returns whether the user is allowed to.
+    async fn create_group(&self) -> Result<bool, RequestError> {
         let message = v1::SetQueueRequest {
             topic: topic_name(&self.topic)?.to_string(),
             group: self.group.to_string(),
@@ -120,8 +156,8 @@ impl Jobs {
         };
         match request(&self.client.shared, RetryPolicy::Idempotent, message).await {
             // A user who may only write to the topic can still submit jobs, and leaves the creation to a worker.
-            Err(error) if error.code() == Some(ErrorCode::PermissionDenied) => Ok(()),
-            answer => answer.map(drop),
+            Err(error) if error.code() == Some(ErrorCode::PermissionDenied) => Ok(false),
+            answer => answer.map(|_| true),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::request::RequestError;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError {
-    /// The queue group could not be found or created. The job was not sent.
+    /// The queue group could not be found or created, or the user may not read its results. The job was not sent.
     #[error("the job was not submitted: {0}")]
     Queue(RequestError),
     /// The job's record was not accepted, or not acknowledged.
@@ -24,7 +24,7 @@ pub enum JobError {
     )]
     OffsetUnknown,
     /// The server refused to describe the job.
-    #[error("the state of job {job} cannot be read: {source}")]
+    #[error("job {job} may be done or may still run, but its state cannot be read: {source}")]
     Status {
         /// The job.
         job: JobId,
