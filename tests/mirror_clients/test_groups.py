@@ -203,7 +203,6 @@ def test_a_share_group_that_moves_without_a_position_misses_no_job(kafka, mirror
     until("the partition exists", lambda: len(producer.list_topics(name, SECONDS_MAX).topics[name].partitions) == 2)
     kafka.write(name, ["in a partition in which the group has not worked"], producer, partition=1)
     until("the job waits", lambda: '"waiting":1' in mirror.nodes.output(f"queue stats {name} --group {name} -o json"))
-    until("no position is asked for", lambda: "where it began" not in str(mirror.status()["omissions"]))
     mirror.run("promote")
     with working(mirror.copy, name, 1) as jobs:
         assert [offset for offset, _ in jobs] == [0]

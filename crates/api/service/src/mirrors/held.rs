@@ -72,6 +72,8 @@ pub(super) struct Held {
 #[derive(Default)]
 pub(super) struct HeldGroup {
     pub(super) has_members: bool,
+    /// True for a share group that has received jobs here.
+    pub(super) has_worked: bool,
     pub(super) positions: BTreeMap<Partition, Held>,
 }
 
@@ -96,6 +98,7 @@ impl Service {
         };
         Ok(HeldGroup {
             has_members: !here.members.is_empty(),
+            has_worked: false,
             positions: here.offsets.into_iter().filter_map(position).collect(),
         })
     }
@@ -103,7 +106,6 @@ impl Service {
     async fn held_queues(&self, group: &str, positions: &[Position]) -> Result<HeldGroup> {
         self.require(FeatureLevel::MIRRORED_CONSUMERS, "a mirrored share group")?;
         let mut held = HeldGroup::default();
-        let mut has_worked = false;
         for position in positions {
             let request = v1::DescribeQueueRequest {
                 topic: position.topic.clone(),
@@ -121,12 +123,12 @@ impl Service {
             }
             let Some(queue) = described.partitions.pop() else { continue };
             let is_kept = topic.mirrored.iter().flat_map(|copy| &copy.kept_queues).any(|name| name == group);
-            has_worked |= [queue.acked, queue.dropped, queue.dead, queue.leased, queue.resting] != [0; 5];
+            held.has_worked |= [queue.acked, queue.dropped, queue.dead, queue.leased, queue.resting] != [0; 5];
             let is_own = is_kept || queue.pause.is_some() || described.share_first_partitions.is_none();
             let offset = queue.oldest_offset.unwrap_or(queue.log_end).cast_unsigned();
             held.positions.insert(position.key(), Held { offset, is_copied: !is_own });
         }
-        if has_worked {
+        if held.has_worked {
             // The group has also moved in the partitions that have had no job for it yet.
             held.positions.values_mut().for_each(|position| position.is_copied = false);
         }

@@ -45,8 +45,11 @@ pub(super) async fn find(
             continue;
         }
         let copied: Vec<Position> = positions.iter().filter(|it| ends.contains_key(&it.key())).cloned().collect();
-        let here = service.held_positions(group, &copied).await?.positions;
-        open.retain(|it| here.get(&it.key()).is_none_or(|held| held.is_copied && held.offset < end_of(it)));
+        let here = service.held_positions(group, &copied).await?;
+        if here.has_worked {
+            continue;
+        }
+        open.retain(|it| here.positions.get(&it.key()).is_none_or(|held| held.is_copied && held.offset < end_of(it)));
         if !open.is_empty() {
             let group = survey.link.cleaned(&group.name);
             starts.push(UnknownStart { reason: advice(&group, &open), group });
