@@ -114,7 +114,12 @@ fn a_live_system_moves_in_from_kafka() {
 
 #[test]
 fn the_traps_of_other_mirrors_are_avoided_and_logins_work() {
-    with_kafka(&["test_traps.py", "test_logins.py", "test_groups.py"]);
+    with_kafka(&["test_traps.py", "test_logins.py"]);
+}
+
+#[test]
+fn groups_move_with_their_state() {
+    with_kafka(&["test_groups.py"]);
 }
 
 #[test]
