@@ -3,6 +3,7 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use tokio::time::timeout;
 
@@ -60,7 +61,15 @@ impl Service {
     /// Waits until the client may fetch one more answer that has no memory yet. Returns `None` if it needs no place.
     pub(crate) async fn answer_place(&self, kind: Places) -> Result<Option<BytePermit>> {
         let Some(places) = self.places(kind) else { return Ok(None) };
-        Ok(Some(places.acquire(1).await?))
+        let mut acquiring = pin!(places.acquire(1));
+        if let Some(place) = acquiring.as_mut().now_or_never() {
+            return Ok(Some(place?));
+        }
+        let place = acquiring.await?;
+        // A front notices that its client has gone only while the request waits. Without this pause, thousands of
+        // abandoned requests would pass one place on, and each would begin its work before other users get the thread.
+        tokio::task::yield_now().await;
+        Ok(Some(place))
     }
 
     /// Keeps a place until the request ends, by when its front has counted the answer.
