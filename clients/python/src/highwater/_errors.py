@@ -43,6 +43,10 @@ class HighwaterError(Exception):
         super().__init__(message)
         self.code, self.retryable, self.may_be_done = code, retryable, may_be_done
 
+    def __reduce__(self) -> tuple[object, ...]:
+        # By default, pickle calls the class with `args`, which has only the text.
+        return _blank, (type(self),), {**vars(self), "args": self.args}
+
     @classmethod
     def of_server(cls, error: common_pb2.Error) -> HighwaterError:
         """Return the error that a server sent."""
@@ -61,3 +65,8 @@ class HighwaterError(Exception):
         reason = error.details() or error.code().name
         retryable, is_sent = error.code() not in _POINTLESS, "failed to connect" not in reason
         return cls(f"no answer from {server}: {reason}", "UNREACHABLE", retryable=retryable, may_be_done=is_sent)
+
+
+def _blank(kind: type[HighwaterError]) -> HighwaterError:
+    """Return an error whose fields pickle then sets."""
+    return kind.__new__(kind)
