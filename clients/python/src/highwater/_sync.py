@@ -17,7 +17,8 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from highwater._client import AsyncClient
 from highwater._handler import check, complete
 from highwater._interruptible import Interruptible
-from highwater._worker import AsyncWorker, Message, settling, stopped_by_signals
+from highwater._signals import stopped_by_signals
+from highwater._worker import AsyncWorker, Message, settling
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-import signal
-import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
@@ -15,6 +13,7 @@ from typing import Any
 from highwater._connection import Connection, log
 from highwater._handler import check, complete_async
 from highwater._record import Record, Value, encode, from_wire, trace_of
+from highwater._signals import stopped_by_signals
 from highwater.v1 import common_pb2, queue_pb2
 
 _Report = tuple["Message", queue_pb2.Outcome, float]  # with the time when it was made
@@ -149,6 +148,8 @@ class AsyncWorker:
 
     def stop(self) -> None:
         """Take no more messages, let running handlers finish, and end `run`. May be called from any thread."""
+        if self._is_stopping:  # a second drain would cancel handlers again, while they clean up
+            return
         self._is_stopping = True
         if self._loop:
             self._loop.call_soon_threadsafe(self._begin_drain)
@@ -332,23 +333,3 @@ def _reason_text(reason: object) -> str:
     if isinstance(reason, BaseException):
         text = f"{kind}: {text}"
     return text.encode(errors="backslashreplace").decode()[:_REASON_LENGTH_MAX]
-
-
-@contextlib.contextmanager
-def stopped_by_signals(stop: Callable[[], None]) -> Iterator[None]:
-    """Call `stop` at SIGTERM or Ctrl-C; a later signal has its usual effect. Only the main thread can do this."""
-    taken: list[float] = []
-
-    def on_signal(number: int, _frame: object) -> None:
-        if not taken:
-            taken.append(time.monotonic())
-            stop()
-        elif time.monotonic() > taken[0] + 1:  # sooner, it is the same: a terminal and a parent may both send one
-            usual.close()
-            signal.raise_signal(number)
-
-    with contextlib.ExitStack() as usual:
-        if threading.current_thread() is threading.main_thread():
-            for number in (signal.SIGINT, signal.SIGTERM):
-                usual.callback(signal.signal, number, signal.signal(number, on_signal) or signal.SIG_DFL)
-        yield
