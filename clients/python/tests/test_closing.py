@@ -5,11 +5,26 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+import threading
+import time
 
 import pytest
-from conftest import SECONDS_MAX, Node
+from conftest import SECONDS_MAX, Node, until
 
 import highwater
+
+
+def assert_left_at(node: Node, group: str, offset: int) -> None:
+    """Check that a group has no member, and has committed this offset."""
+    [described] = node.run("group", "describe", group)
+    assert not described["members"]
+    assert f"'current': {offset}" in str(described)
+
+
+def fill(client: highwater.Client, topic: str) -> None:
+    """Publish three records to one partition."""
+    for number in range(3):
+        client.publish(topic, str(number), partition=0)
 
 
 def run(script: str, node: Node, topic: str) -> str:
@@ -51,3 +66,129 @@ def test_a_signal_stops_every_worker(node: Node, client: highwater.Client, topic
     """The worker that began first need not be the last to end."""
     client.publish(topic, "x")
     run(script, node, topic)
+
+
+async def test_closing_after_break_commits_and_leaves(node: Node, client: highwater.Client, topic: str) -> None:
+    """Python closes an abandoned asynchronous generator only later."""
+    fill(client, topic)
+    async with highwater.AsyncClient(node.address) as member:
+        async for record in member.subscribe(topic, group=topic):
+            if record.offset == 2:
+                break
+    assert_left_at(node, topic, 2)
+
+
+async def test_closing_ends_what_waits(node: Node, client: highwater.Client, topic: str) -> None:
+    """A publish is completed, and a wait for a result raises an error that names the job."""
+    fill(client, topic)
+    other = highwater.AsyncClient(node.address)
+    loops = [other.subscribe(topic, group=topic), other.subscribe(topic, from_start=True)]
+    loops.append(other.replay(topic, follow=True))
+    for loop in loops:
+        for _ in range(3):
+            await anext(loop)
+    job = highwater.Job(topic, "q", 0, 0)
+    steps = [asyncio.ensure_future(anext(loop, None)) for loop in loops]
+    result = asyncio.create_task(other.result(job, timeout=None))
+    client.create_topic(f"{topic}-other")
+    published = asyncio.create_task(other.publish(f"{topic}-other", "x"))
+    await asyncio.sleep(0)  # the tasks begin
+    await other.close()
+    assert_left_at(node, topic, 3)
+    assert await asyncio.gather(*steps) == [None] * 3
+    assert (await published).offset == 0
+    with pytest.raises(highwater.HighwaterError) as caught:
+        await result
+    assert (caught.value.code, caught.value.job) == ("CLOSED", job)
+
+
+def test_a_replay_that_is_cut_short_says_so(client: highwater.Client, topic: str) -> None:
+    """Its normal end means that all records were read. The client can be used again."""
+    fill(client, topic)
+    records = client.replay(topic)
+    next(records)
+    client.close()
+    with pytest.raises(highwater.HighwaterError, match="closed"):
+        next(records)
+    assert len(list(client.replay(topic))) == 3
+
+
+CLOSED_LOOP = """
+client = highwater.Client(address)
+signal.signal(signal.SIGTERM, lambda *_: client.close())
+for record in client.subscribe(topic, group=topic):
+    if record.offset == 1:
+        signal.raise_signal(signal.SIGTERM)
+    print(record.text)
+"""
+
+
+def test_a_signal_handler_can_end_a_loop(node: Node, client: highwater.Client, topic: str) -> None:
+    """The record in progress is not done."""
+    fill(client, topic)
+    assert run(CLOSED_LOOP, node, topic) == "0\n1\n"
+    assert_left_at(node, topic, 1)
+
+
+def test_a_program_ends_with_a_loop_that_is_still_open(node: Node, client: highwater.Client, topic: str) -> None:
+    """The interpreter closes the generator after the client's thread has ended."""
+    fill(client, topic)
+    run("with highwater.Client(address) as c:\n records = c.subscribe(topic, group=topic)\n next(records)", node, topic)
+    assert_left_at(node, topic, 0)
+
+
+def test_closing_waits_for_a_handler(client: highwater.Client, topic: str) -> None:
+    """The handler can still use the client."""
+    job = client.submit(topic, "q", "x")
+    worker = client.worker(topic, "q", drain=600)
+    closer = threading.Thread(target=client.close)
+
+    def handle(message: highwater.Message) -> None:
+        closer.start()
+        until("the worker is stopped", lambda: worker._worker._is_stopping)
+        count = len(list(client.replay(topic)))
+        message.ack([count, closer.is_alive()])
+
+    worker.run(handle)
+    closer.join()
+    assert client.result(job).json() == [1, True]
+
+
+@pytest.mark.parametrize("concurrency", [1, 3])
+def test_a_handler_can_close_its_client(client: highwater.Client, topic: str, concurrency: int) -> None:
+    """So can a signal handler that interrupts it. Neither may wait for the worker."""
+    jobs = [client.submit(topic, "q", "x") for _ in range(concurrency)]
+    all_begun = threading.Barrier(concurrency, timeout=SECONDS_MAX)
+
+    def handle(message: highwater.Message) -> None:
+        all_begun.wait()
+        client.close()
+        message.ack("done")
+
+    client.worker(topic, "q", concurrency=concurrency).run(handle)
+    assert {client.result(job).text for job in jobs} == {"done"}
+
+
+async def test_an_asynchronous_handler_can_close_its_client(node: Node, topic: str) -> None:
+    """Its message is acked."""
+    async with highwater.AsyncClient(node.address) as client:
+        job = await client.submit(topic, "q", "x")
+
+        async def handle(message: highwater.Message) -> None:
+            await client.close()
+            message.ack("done")
+
+        await client.worker(topic, "q").run(handle)
+        assert (await client.result(job)).text == "done"
+
+
+async def test_closing_reaches_a_loop_that_never_awaits(node: Node, topic: str) -> None:
+    """The loop does not first work through all records that have arrived."""
+    async with highwater.AsyncClient(node.address) as client:
+        await asyncio.gather(*(client.publish(topic, "x", partition=0) for _ in range(30)))
+        closings = []
+        async for _ in client.subscribe(topic, group=topic):
+            closings.append(asyncio.create_task(client.close()))
+            time.sleep(0.02)  # noqa: ASYNC251 - stands for work that blocks the event loop
+        await asyncio.gather(*closings)
+    assert len(closings) < 10

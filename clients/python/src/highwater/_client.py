@@ -16,7 +16,7 @@ from highwater._jobs import Job, JobError, JobTimeoutError, Queues, Result, wait
 from highwater._reader import Start, read, replay
 from highwater._record import Data, Headers, Position, Record, Value, header_pairs, to_wire
 from highwater._subscription import consume
-from highwater._worker import AsyncWorker
+from highwater._worker import AsyncWorker, is_inside_worker
 from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
 
 _RECORD_BYTES_MAX = 17 << 20  # no topic allows more
@@ -62,8 +62,16 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         await self.close()
 
     async def close(self) -> None:
-        """Close the connections."""
-        await self._connection.close()
+        """Stop the workers, commit and leave the groups, end the loops, and close the connections.
+
+        It waits for running handlers, as `drain` allows, and for the answers to requests that were sent. In a handler,
+        or in a signal handler that interrupts `Worker.run`, it returns at once, and `run` waits instead.
+
+        A wait for a result, and a replay without `follow`, raise `HighwaterError` with the code `CLOSED`.
+        """
+        self._connection.begin_close()
+        if not is_inside_worker(self._connection):
+            await self._connection.finish_close()
 
     async def create_topic(
         self, topic: str, partitions: int = 0, *, replicas: int = 0, settings: Mapping[str, str] | None = None
@@ -107,7 +115,8 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         """Publish a record, and return its position once a majority of the replicas has it on disk.
 
         A dict, list, number or bool is sent as JSON, with the header `content-type`.
-        A number in a header is sent as text.
+        A number in a header is sent as text. A `delay`, `ttl` or `deliver-at` that queue groups would ignore raises
+        `ValueError`, unless it is given as bytes.
 
         Records with the same key stay in order. If the answer is lost, the record is sent again and may then be there
         twice; with `may_repeat=False` that is an error instead.

@@ -10,7 +10,7 @@ import os
 import random
 import re
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
 import grpc
@@ -85,11 +85,50 @@ class Connection:
         self._is_failing = False
         self._has_connected = False
         self._untrusted: set[str] = set()
+        self._attempts: set[asyncio.Future[None]] = set()
+        self._closed: asyncio.Future[None] | None = None
+        self._closing: asyncio.Task[None] | None = None
+        self.stoppers: set[Callable[[], Awaitable[object]]] = set()
+        """One function for each worker and group member, which ends it gracefully while it can still send requests."""
 
-    async def close(self) -> None:
-        """Close all connections."""
+    def next_close(self) -> asyncio.Future[None]:
+        """Return a future that is done when all that has begun until now must end. A later call connects again."""
+        if self._closed is None:
+            self._closed = asyncio.get_running_loop().create_future()
+        return self._closed
+
+    def begin_close(self) -> None:
+        """End the workers and group members, let the requests that were sent be answered, and close all connections."""
+        if self._closing is None or self._closing.done():
+            self._closing = asyncio.create_task(self._close())
+
+    async def finish_close(self) -> None:
+        """Wait until the connections are closed, if that has begun."""
+        if self._closing and not self._closing.done():
+            await asyncio.shield(self._closing)
+
+    async def _close(self) -> None:
+        while stoppers := self.stoppers.copy():
+            self.stoppers.clear()
+            # Their errors are raised where they run.
+            await asyncio.gather(*(stop() for stop in stoppers), return_exceptions=True)
+        self.next_close().set_result(None)
+        self._closed = None
         channels, self._channels = self._channels, {}
+        if self._attempts:
+            await asyncio.wait(self._attempts.copy())
         await asyncio.gather(*(channel.close() for channel in channels.values()))
+
+    @contextlib.contextmanager
+    def _attempt(self) -> Iterator[None]:
+        """Keep the connections open during a request, which would otherwise be cancelled with an unknown outcome."""
+        ended = asyncio.get_running_loop().create_future()
+        self._attempts.add(ended)
+        try:
+            yield
+        finally:
+            self._attempts.remove(ended)
+            ended.set_result(None)
 
     def _channel(self, server: str) -> grpc.aio.Channel:
         if server not in self._channels:
@@ -105,11 +144,13 @@ class Connection:
         """Send a request until it is answered, for at most this time. Without `may_repeat` it is never done twice."""
         until, pauses, may_be_done = time.monotonic() + seconds, _pauses(), False
         last_start = until - min(_ATTEMPT_SECONDS_MIN, seconds / 4)
+        closed = self.next_close()
         while True:
             server, timeout = self._servers[0], max(0.001, min(_ATTEMPT_SECONDS, until - time.monotonic()))
             call = self._channel(server).unary_unary(_METHODS[kind], _encode, kind.FromString)
             try:
-                answer: A = await call(request, timeout=timeout, metadata=self._access.login.metadata())
+                with self._attempt():
+                    answer: A = await call(request, timeout=timeout, metadata=self._access.login.metadata())
             except grpc.aio.AioRpcError as failure:
                 error = self._failed(server, failure)
             else:
@@ -122,7 +163,7 @@ class Connection:
                 raise error
             await asyncio.sleep(pause)
             # A busy event loop can oversleep.
-            if time.monotonic() >= last_start:
+            if time.monotonic() >= last_start or closed.done():
                 raise error
 
     async def stream(

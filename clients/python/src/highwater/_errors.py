@@ -31,7 +31,7 @@ class HighwaterError(Exception):
 
     code: str
     """The reason, for programs: a name from `highwater.v1.ErrorCode`, such as `UNKNOWN_TOPIC`; `UNREACHABLE` if no
-    server answered."""
+    server answered, and `CLOSED` if the client was closed meanwhile."""
     retryable: bool
     """Whether the same call may succeed later."""
     may_be_done: bool
@@ -46,6 +46,11 @@ class HighwaterError(Exception):
     def __reduce__(self) -> tuple[object, ...]:
         # By default, pickle calls the class with `args`, which has only the text.
         return _blank, (type(self),), {**vars(self), "args": self.args}
+
+    @classmethod
+    def of_closing(cls) -> HighwaterError:
+        """Return the error of an operation that `close` has cut short."""
+        return cls("the client was closed before the operation had ended", "CLOSED")
 
     @classmethod
     def of_server(cls, error: common_pb2.Error) -> HighwaterError:

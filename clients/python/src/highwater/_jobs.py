@@ -126,6 +126,19 @@ class Queues:
 
 
 async def wait_for_result(connection: Connection, job: Job, deadline: float) -> Result:
+    """Ask for the state of a job until it has ended or the client is closed."""
+    asking = asyncio.create_task(_ask(connection, job, deadline))
+    endings: list[asyncio.Future[Any]] = [asking, connection.next_close()]
+    try:
+        await asyncio.wait(endings, return_when=asyncio.FIRST_COMPLETED)
+        if not asking.done():
+            raise _unreadable(job, HighwaterError.of_closing())
+        return asking.result()
+    finally:
+        asking.cancel()
+
+
+async def _ask(connection: Connection, job: Job, deadline: float) -> Result:
     """Ask for the state of a job until it has ended, and at least once."""
     request = queue_pb2.DescribeMessageRequest(**job._asdict())
     while True:

@@ -52,12 +52,16 @@ class _Reader:
         self._answers: asyncio.Queue[list[Record] | Exception | None] = asyncio.Queue(maxsize=1)
         self._tasks: list[asyncio.Task[None]] = []
 
-    async def records(self, cursors: list[_Cursor]) -> AsyncGenerator[Record, None]:
+    async def records(
+        self, cursors: list[_Cursor], closed: asyncio.Future[None] | None = None
+    ) -> AsyncGenerator[Record, None]:
+        closed = closed or self._connection.next_close()
+        closed.add_done_callback(self._stop)
         for cursor in cursors:
             self._add(cursor)
         ended = 0
         try:
-            while ended < len(self._tasks):
+            while ended < len(self._tasks) and not closed.done():
                 answer = await self._answers.get()
                 if isinstance(answer, Exception):
                     raise answer
@@ -65,10 +69,21 @@ class _Reader:
                     ended += 1
                     continue
                 for record in answer:
+                    if closed.done():
+                        break
                     yield record
         finally:
-            for task in self._tasks:
-                task.cancel()
+            closed.remove_done_callback(self._stop)
+            self._stop()
+        # A program would take a normal end to mean that it has got all records.
+        if ended < len(self._tasks) and all(cursor.end < math.inf for cursor in cursors):
+            raise HighwaterError.of_closing()
+
+    def _stop(self, _closed: object = None) -> None:
+        for task in self._tasks:
+            task.cancel()
+        if self._answers.empty():
+            self._answers.put_nowait([])  # wakes a loop that waits
 
     def _add(self, cursor: _Cursor) -> None:
         self._tasks.append(asyncio.create_task(self._follow(cursor)))
@@ -128,6 +143,7 @@ async def replay(
         partition = start.partition
         start = start.offset
     position = _position(start)
+    closed = connection.next_close()
     cursors = []
     for bounds in await _bounds(connection, topic, start, partition):
         # The records of an open transaction cannot be read yet, so a replay ends before them.
@@ -136,7 +152,7 @@ async def replay(
     if follow and partition is None:
         cursors.append(_Cursor(topic, len(cursors), _START, discovers=True))
     reader = _Reader(connection, skips_deleted=False)
-    async with contextlib.aclosing(reader.records(cursors)) as records:
+    async with contextlib.aclosing(reader.records(cursors, closed)) as records:
         async for record in records:
             yield record
 

@@ -22,18 +22,27 @@ _TICK_SECONDS = 5.0
 # A program that works on one record for longer than this counts as dead, and its partitions go to others.
 _RECORD_SECONDS_MAX = 300.0
 _LEAVE_SECONDS = 10.0
+# How long a loop that always finds a record waiting may keep the event loop from signals, commits and other tasks.
+_TURN_SECONDS = 0.01
 
 
 async def consume(
     connection: Connection, group: str, topics: tuple[str, ...], *, from_start: bool
 ) -> AsyncGenerator[Record, None]:
     """Yield records as a member of a consumer group."""
+    closed = connection.next_close()
     for topic in topics:  # the group would wait for a topic that does not exist
-        await connection.call(admin_pb2.DescribeTopicResponse, admin_pb2.DescribeTopicRequest(name=topic))
+        try:
+            await connection.call(admin_pb2.DescribeTopicResponse, admin_pb2.DescribeTopicRequest(name=topic))
+        except HighwaterError:
+            if not closed.done():
+                raise
+        if closed.done():
+            return
     member = _Member(connection, group, topics, from_start=from_start)
     try:
-        while True:
-            yield await member.next()
+        while record := await member.next():
+            yield record
     finally:
         await member.leave()
 
@@ -67,35 +76,55 @@ class _Member:
         self._requests: asyncio.Queue[group_pb2.SessionRequest] = asyncio.Queue()
         self._waiting: asyncio.Queue[tuple[_Partition, Record] | None] = asyncio.Queue()
         self._waiting_bytes = 0
-        self._is_paused = self._is_leaving = False
+        self._is_paused = False
+        self._leaving: asyncio.Task[None] | None = None
         self._in_hand: _Partition | None = None
-        self._polled_at = time.monotonic()
+        self._polled_at = self._turn_began_at = time.monotonic()
         self._clock = asyncio.create_task(self._tick())
         self._task = asyncio.create_task(self._run())
         self._task.add_done_callback(lambda _: self._waiting.put_nowait(None))
+        connection.stoppers.add(self.leave)
 
-    async def next(self) -> Record:
-        """Wait for a record. The one before is done."""
+    async def next(self) -> Record | None:
+        """Wait for a record, or return None if the member leaves. The one before is done."""
+        if self._leaving:
+            return None
         if self._in_hand:
             self._in_hand.done, self._in_hand = self._in_hand.position, None
             self._release()
-        while waiting := await self._waiting.get():
+        if time.monotonic() > self._turn_began_at + _TURN_SECONDS:
+            await asyncio.sleep(0)
+            self._turn_began_at = time.monotonic()
+        while (waiting := await self._waiting.get()) and not self._leaving:
             partition, record = waiting
             self._balance(-_size(record))
             if self._partitions.get((record.topic, record.partition)) is partition and not partition.is_revoked:
                 partition.position = record.offset + 1
                 self._in_hand, self._polled_at = partition, time.monotonic()
                 return record
+        if self._leaving:
+            return None
         raise self._task.exception() or asyncio.CancelledError
 
     async def leave(self) -> None:
         """Commit what is done, and leave the group. The record that the program still has is not done."""
-        self._is_leaving = True
-        self._clock.cancel()
+        # The end of the loop and the closing of the client may both ask for this, and both must wait for it.
+        if not self._leaving:
+            self._clock.cancel()
+            self._send_farewell()
+            self._leaving = asyncio.create_task(self._wait_until_left())
+        await asyncio.shield(self._leaving)
+
+    def _send_farewell(self) -> None:
         self._commit(self._partitions.values())
         self._send(leave={})
-        with contextlib.suppress(asyncio.TimeoutError, HighwaterError):
-            await asyncio.wait_for(self._task, _LEAVE_SECONDS)
+
+    async def _wait_until_left(self) -> None:
+        try:
+            with contextlib.suppress(asyncio.TimeoutError, HighwaterError):
+                await asyncio.wait_for(self._task, _LEAVE_SECONDS)
+        finally:
+            self._connection.stoppers.discard(self.leave)
 
     async def _run(self) -> None:
         while True:
@@ -105,7 +134,7 @@ class _Member:
                     async for answer in stream:
                         if answer:
                             self._on_answer(answer)
-                        elif self._is_leaving:
+                        elif self._leaving:
                             return
             except HighwaterError as error:
                 if error.code not in {"UNKNOWN_MEMBER", "ILLEGAL_GENERATION"}:
@@ -124,6 +153,8 @@ class _Member:
         for partition in self._partitions.values():
             partition.committed, partition.is_revoked = None, False
             self._opening.held.add(topic=partition.topic, partition=partition.partition, position=partition.position)
+        if self._leaving:  # it began between two streams
+            self._send_farewell()
         yield group_pb2.SessionRequest(open=self._opening)
         while True:
             yield await self._requests.get()

@@ -8,24 +8,24 @@ import contextlib
 import functools
 import os
 import queue
+import sys
 import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future
-from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from highwater._client import AsyncClient
 from highwater._handler import check, complete
 from highwater._interruptible import Interruptible
 from highwater._signals import stopped_by_signals
-from highwater._worker import AsyncWorker, Message, settling
+from highwater._worker import AsyncWorker, Message, serving, settling
 
 P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 # Python does not handle a signal that arrives just before a blocking call until that call returns.
 _SIGNAL_CHECK_SECONDS = 0.5
-_lock = threading.Lock()
+_lock = threading.RLock()  # a signal handler may call the client while its thread holds this
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 
 
@@ -48,14 +48,29 @@ def _end(loop: asyncio.AbstractEventLoop, thread: threading.Thread) -> None:
 
 
 def _wait(work: Coroutine[Any, Any, T]) -> T:
-    future = asyncio.run_coroutine_threadsafe(work, _loop())
+    # A `Future` has a lock. If a signal handler called the client while this thread held it, the loop would block.
+    ended: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
+    tasks: list[asyncio.Task[T]] = []
+    loop = _loop()
+
+    def begin() -> None:
+        task = loop.create_task(work)
+        task.add_done_callback(ended.put)
+        tasks.append(task)
+
+    def cancel() -> None:
+        for task in tasks:
+            task.cancel()
+
     try:
-        while not future.done():
-            with contextlib.suppress(FutureTimeoutError):
-                future.exception(_SIGNAL_CHECK_SECONDS)
-        return future.result()
-    finally:
-        future.cancel()  # has an effect after Ctrl-C alone
+        loop.call_soon_threadsafe(begin)
+        task = _take(ended)
+    except BaseException:  # such as Ctrl-C
+        loop.call_soon_threadsafe(cancel)
+        raise
+    if task.cancelled():
+        raise CancelledError
+    return task.result()
 
 
 def _take(items: queue.SimpleQueue[T]) -> T:
@@ -78,7 +93,7 @@ def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
     except StopAsyncIteration:
         return
     finally:
-        with contextlib.suppress(CancelledError):  # if the client was closed first
+        if not sys.is_finalizing():  # by then the loop has stopped, and would never answer
             _wait(in_turn(items.aclose))
 
 
@@ -116,8 +131,8 @@ class Worker:
         async def pass_on(message: Message) -> None:
             future: Future[None] = Future()
             call = Interruptible()
-            begun.put(functools.partial(_handle, call, handler, message, future))
             ended = asyncio.wrap_future(future)
+            begun.put(functools.partial(_handle, call, handler, message, future))
             try:
                 await asyncio.shield(ended)
             except asyncio.CancelledError:
@@ -133,8 +148,9 @@ class Worker:
             begun.put(None)  # for the next thread
 
         for _ in range(self._worker.concurrency - 1):
-            threading.Thread(target=handle, daemon=True).start()
-        with stopped_by_signals(self.stop) if self._worker.signals else contextlib.nullcontext():
+            threading.Thread(target=serving(self._worker)(handle), daemon=True).start()
+        signals = stopped_by_signals(self.stop) if self._worker.signals else contextlib.nullcontext()
+        with signals, serving(self._worker):
             running = asyncio.run_coroutine_threadsafe(self._worker.run(pass_on), _loop())
             running.add_done_callback(lambda _: begun.put(None))
             try:

@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -24,6 +25,8 @@ _REASON_LENGTH_MAX = 512  # a node keeps no more
 _RESULT_BYTES_MAX = 64 * 1024
 _KEEP_SECONDS_MAX = 7 * 24 * 3_600
 _LOST = {common_pb2.ERROR_CODE_LEASE_LOST, common_pb2.ERROR_CODE_MESSAGE_SETTLED}
+# The worker that cannot end before the current code has returned.
+_current: ContextVar[AsyncWorker | None] = ContextVar("highwater_worker", default=None)
 
 
 @dataclass
@@ -115,18 +118,22 @@ class AsyncWorker:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._wake = asyncio.Event()
         self._is_stopping = False
+        self._ended: asyncio.Event | None = None
         self._handlers: dict[asyncio.Task[None], Message] = {}
         self._granted, self._lease = 0, 0.3  # until the server says how long leases are
         self._outbox: list[_Report] = []
         self._unanswered: dict[int, list[_Report]] = {}
 
     async def run(self, handler: Callable[[Message], Awaitable[object]]) -> None:
-        """Handle messages until `stop` is called, or SIGTERM or Ctrl-C arrives; a second signal does not wait.
+        """Handle messages until `stop` or the client's `close` is called, or SIGTERM or Ctrl-C arrives.
 
+        A signal stops all workers of the process, if one runs in the main thread. A second signal does not wait.
         Lost connections are restored. Raises `HighwaterError` if the server refuses the worker.
         """
         check(handler, can_await=True)
         self._loop = asyncio.get_running_loop()
+        ended = self._ended = asyncio.Event()
+        self._connection.stoppers.add(self._stop_and_wait)
         extender = asyncio.create_task(self._extend_leases())
         try:
             with stopped_by_signals(self.stop) if self.signals else contextlib.nullcontext():
@@ -143,8 +150,12 @@ class AsyncWorker:
             extender.cancel()
             for task in self._handlers:
                 self._cancel(task)
+            self._connection.stoppers.discard(self._stop_and_wait)
+            self._ended = None
+            ended.set()
         if self._outbox or self._unanswered:
             log.warning("the server did not confirm all outcomes: some messages may be redelivered")
+        await self._connection.finish_close()  # a handler that closes the client cannot wait for that
 
     def stop(self) -> None:
         """Take no more messages, let running handlers finish, and end `run`. May be called from any thread."""
@@ -153,6 +164,11 @@ class AsyncWorker:
         self._is_stopping = True
         if self._loop:
             self._loop.call_soon_threadsafe(self._begin_drain)
+
+    async def _stop_and_wait(self) -> None:
+        self.stop()
+        if self._ended:
+            await self._ended.wait()
 
     def _begin_drain(self) -> None:
         log.info("stopping, with %d messages in progress", len(self._handlers))
@@ -271,6 +287,7 @@ class AsyncWorker:
                 self._cancel(task)
 
     async def _handle(self, message: Message, handler: Callable[[Message], Awaitable[object]]) -> None:
+        _current.set(self)  # the task has a context of its own
         with settling(message):
             await complete_async(await handler(message))
 
@@ -290,6 +307,22 @@ class AsyncWorker:
     def _queue(self, report: _Report) -> None:
         self._outbox.append(report)
         self._wake.set()
+
+
+@contextlib.contextmanager
+def serving(worker: AsyncWorker) -> Iterator[None]:
+    """Mark a block in which this thread runs the handlers of a worker."""
+    token = _current.set(worker)
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
+def is_inside_worker(connection: Connection) -> bool:
+    """Return whether a worker of this connection may be waiting for the caller."""
+    worker = _current.get()
+    return worker is not None and worker._connection is connection and worker._ended is not None
 
 
 @contextlib.contextmanager
