@@ -115,8 +115,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         """Publish a record, and return its position once a majority of the replicas has it on disk.
 
         A dict, list, number or bool is sent as JSON, with the header `content-type`.
-        A number in a header is sent as text. A `delay`, `ttl` or `deliver-at` that queue groups would ignore raises
-        `ValueError`, unless it is given as bytes.
+        A number in a header is sent as text.
 
         Records with the same key stay in order. If the answer is lost, the record is sent again and may then be there
         twice; with `may_repeat=False` that is an error instead.

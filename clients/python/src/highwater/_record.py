@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeAlias
 
-from highwater._headers import check
 from highwater.v1 import common_pb2
 
 try:
@@ -94,11 +93,7 @@ def _header(name: str, value: HeaderValue) -> common_pb2.Header:
     if isinstance(value, float) and name in _WHOLE:
         message = f"the header {name} takes whole {_WHOLE[name]}, not {value}"
         raise ValueError(message)
-    data = json.dumps(value) if isinstance(value, int | float) else value
-    # Bytes are not checked, so that the headers of any record can be forwarded.
-    if isinstance(data, str):
-        check(name, data)
-    return common_pb2.Header(name=name, value=_bytes(data))
+    return common_pb2.Header(name=name, value=_bytes(json.dumps(value) if isinstance(value, int | float) else value))
 
 
 def header_pairs(headers: Headers | None) -> list[tuple[str, HeaderValue]]:
