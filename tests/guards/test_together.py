@@ -9,9 +9,11 @@ import pytest
 from pika.exceptions import AMQPConnectionError
 from redis import ResponseError
 
-from nodes import until
+import over_grpc
+from clusters import running
+from nodes import SECONDS_MAX, until
 from over_amqp import leak_channels, leave_frame_incomplete
-from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene
+from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene, authorization
 from test_queue_groups import GROUPS, check_queue_of_other, produce
 from test_stored_fanout import FANOUT, LARGE, channel, check_copies, scene  # noqa: F401
 from test_stored_lists import declare
@@ -98,9 +100,37 @@ def test_a_user_that_reads_none_of_its_long_lists_is_disconnected(scene):  # noq
         link.sendall(f"AUTH {user} {PASSWORD}\r\nXPENDING {STREAM} {APP} - + 100000\r\n".encode())
 
     produce(scene, STREAM, 50_000)
-    while scene.redis(APP).xreadgroup(APP, "c" * 100, {STREAM: ">"}, 10_000):
+    while scene.redis(APP).xreadgroup(APP, "c" * 240, {STREAM: ">"}, 10_000):
         pass
+    # A slow node must reach its limit before it closes the first connections for not reading, which takes 30 s.
+    fill_sets(scene.redis(APP))
     assert scene.withstands("XPENDING", lambda: check_disconnected(scene, "redis", 150, list_pending)) is None
+
+
+@pytest.mark.parametrize(
+    ("method", "fields", "connections"),
+    [
+        ("QueueService/DescribeMessage", {"topic=1": APP, "group=2": APP, "wait_ms_max=5": 30_000}, 40),
+        ("GroupService/CommitOffsets", {"group=1": APP, "offsets=2": [{"topic=1": APP}] * 30_000}, 8),
+    ],
+    ids=["waits", "large"],
+)
+def test_the_open_calls_of_grpc_count_against_their_user(method, fields, connections):
+    request = over_grpc.encode(fields)
+    login = list(authorization(APP).items())
+    with contextlib.ExitStack() as stack:
+        small = Scene(stack.enter_context(running(1, SETTINGS | {"limits.process_bytes": "128MiB"})), 0, 1)
+        stack.enter_context(small.resident_within(MEMORY_BYTES))
+        # These count as more than the other connections would without their calls.
+        pool = [stack.enter_context(small.redis("other")) for _ in range(800)]
+        ids = [other.client_id() for other in pool]
+        calls = []
+        for _ in range(connections):
+            call = stack.enter_context(over_grpc.connect(small)).unary_unary(f"/highwater.v1.{method}")
+            calls += [call.future(request, SECONDS_MAX, login) for _ in range(250)]
+        named = until("a user is named", lambda: re.search("has disconnected the user.*", small.nodes.log()))
+        assert APP in named[0]
+        assert [other.client_id() for other in pool] == ids
 
 
 def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -46,11 +46,45 @@ pub(crate) struct Notes {
     /// Set by a front that shares the port of another one.
     pub(crate) protocol: OnceLock<&'static str>,
     is_of_node: AtomicBool,
+    /// The sum of its [`ConnectionMemory`].
+    held_bytes: AtomicUsize,
     streams: Mutex<Vec<Weak<Work>>>,
     polls: Mutex<VecDeque<(Work, Instant)>>,
     pub(crate) closing: CancellationToken,
     /// Ends the connection without a word from its front.
     pub(crate) aborting: CancellationToken,
+}
+
+/// Memory that a connection holds and no budget counts, such as that of the many calls which it carries at once.
+#[derive(Debug)]
+pub struct ConnectionMemory {
+    notes: Option<Arc<Notes>>,
+    bytes: usize,
+}
+
+impl ConnectionMemory {
+    pub(crate) fn new(notes: Option<Arc<Notes>>, bytes: usize) -> Self {
+        let mut memory = Self { notes, bytes: 0 };
+        memory.set(bytes);
+        memory
+    }
+
+    /// Replaces the amount.
+    pub fn set(&mut self, bytes: usize) {
+        let Some(notes) = &self.notes else { return };
+        if bytes > self.bytes {
+            notes.held_bytes.fetch_add(bytes - self.bytes, Ordering::Relaxed);
+        } else if bytes < self.bytes {
+            notes.held_bytes.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        }
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for ConnectionMemory {
+    fn drop(&mut self) {
+        self.set(0);
+    }
 }
 
 /// A worker of a queue. That of a stream is listed for as long as this is kept.
@@ -82,6 +116,8 @@ struct Lists {
     /// The last connection that has ended for each worker that polls. Its leases outlive it, so a worker that hangs would
     /// otherwise have no address.
     ended: VecDeque<(Work, Arc<Open>)>,
+    /// Connections whose calls had not ended with them. Until they have, their memory must not be blamed on another user.
+    lingering: Vec<Arc<Notes>>,
 }
 
 /// Keeps a connection in the list.
@@ -109,6 +145,12 @@ impl Drop for Registration {
         let mut lists = locked(&self.connections.0);
         let removed = lists.open.remove(&self.number);
         let Some(open) = removed.filter(|it| !it.notes.is_of_node.load(Ordering::Relaxed)) else { return };
+        if open.notes.held_bytes() > 0 {
+            if lists.lingering.len() == lists.lingering.capacity() {
+                lists.lingering.retain(|notes| notes.held_bytes() > 0);
+            }
+            lists.lingering.push(Arc::clone(&open.notes));
+        }
         for (work, _) in locked(&open.notes.polls).drain(..) {
             lists.ended.retain(|(other, _)| *other != work);
             lists.ended.truncate(ENDED_MAX - 1);
@@ -118,13 +160,15 @@ impl Drop for Registration {
 }
 
 impl Connections {
-    /// Returns the open connections, apart from those of other nodes, each with an estimate of its memory.
+    /// Returns the connections that hold memory, apart from those of other nodes, each with an estimate of it.
     pub(crate) fn clients(&self) -> Vec<(Arc<Notes>, usize)> {
-        let mut clients = Vec::new();
-        for open in locked(&self.0).open.values().filter(|open| !open.notes.is_of_node.load(Ordering::Relaxed)) {
+        let mut lists = locked(&self.0);
+        lists.lingering.retain(|notes| notes.held_bytes() > 0);
+        let mut clients: Vec<_> = lists.lingering.iter().map(|notes| (Arc::clone(notes), notes.held_bytes())).collect();
+        for open in lists.open.values().filter(|open| !open.notes.is_of_node.load(Ordering::Relaxed)) {
             let (received, sent) = open.traffic.totals();
             let traffic = usize::try_from(received + sent).unwrap_or(usize::MAX);
-            clients.push((Arc::clone(&open.notes), traffic.clamp(IDLE_BYTES, BUSY_BYTES)));
+            clients.push((Arc::clone(&open.notes), traffic.clamp(IDLE_BYTES, BUSY_BYTES) + open.notes.held_bytes()));
         }
         clients
     }
@@ -133,6 +177,10 @@ impl Connections {
 impl Notes {
     pub(crate) fn user(&self) -> Option<Arc<str>> {
         locked(&self.user).clone()
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.held_bytes.load(Ordering::Relaxed)
     }
 
     pub(crate) fn note_login(&self, login: &Login) {

@@ -14,7 +14,7 @@ use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Sig
 use crate::metrics::Scrape;
 use crate::service::{Service, Shared, SharedRef};
 use crate::session::Identity;
-use crate::{ApiError, Budget, Host, Proxied, Result, Session};
+use crate::{ApiError, Budget, ConnectionMemory, Host, Proxied, Result, Session};
 
 /// The client of one connection, before its login. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -74,6 +74,12 @@ impl Guest {
     /// Returns who gets a share for this client before its login; `None` if it has no address.
     pub fn holder(&self) -> Option<Holder> {
         self.behind_proxy.or(self.state.identity.address).map(Holder::at)
+    }
+
+    /// Counts memory against the connection until the result is dropped. That limits nothing, but decides who is
+    /// disconnected when the node runs out of memory.
+    pub fn count_memory(&self, bytes: usize) -> ConnectionMemory {
+        ConnectionMemory::new(self.state.identity.notes.clone(), bytes)
     }
 
     /// Has operators see the connection under another protocol than that of its port.

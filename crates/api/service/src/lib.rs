@@ -80,7 +80,7 @@ pub use client::{
     GroupOffset, GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, OffsetTopics,
     PendingBatch, Queued, ReadableTopic, Received, StoredBatch,
 };
-pub use connections::Registration;
+pub use connections::{ConnectionMemory, Registration};
 pub use coordinators::COORDINATORS;
 pub use error::{ApiError, Result, shorten};
 pub use fetch::{FetchSession, FetchedPartition, ReaderRack};

@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tonic::body::Body;
 
+use crate::counted_body::{CALL_BYTES, CountedBody};
 use crate::windows::{Window, Windows};
 use crate::{Grpc, OPENING_TIMEOUT, calls};
 
@@ -61,8 +62,13 @@ pub(crate) async fn serve(grpc: Arc<Grpc>, connection: Connection) {
         .max_local_error_reset_streams(None)
         .max_pending_accept_reset_streams(RESETS_PENDING_MAX);
     let calls = service_fn(|request: hyper::Request<Incoming>| {
-        let answer = calls::answer(Arc::clone(&grpc), guest.clone(), request.map(Body::new));
-        async { Ok::<_, Infallible>(answer.await) }
+        let memory = guest.count_memory(CALL_BYTES);
+        let request = request.map(|body| Body::new(CountedBody::new(body, &guest)));
+        let answer = calls::answer(Arc::clone(&grpc), guest.clone(), request);
+        async move {
+            let _memory = memory;
+            Ok::<_, Infallible>(answer.await)
+        }
     });
     let opening = Some(Opening { bytes: 0, deadline: Box::pin(sleep(OPENING_TIMEOUT)) });
     let mut serving = pin!(http2.serve_connection(TokioIo::new(Socket { stream, opening }), calls));

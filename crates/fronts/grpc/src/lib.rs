@@ -3,6 +3,7 @@
 
 mod calls;
 mod connection;
+mod counted_body;
 mod deadline;
 mod error;
 mod plain_records;
