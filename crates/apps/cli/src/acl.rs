@@ -154,14 +154,12 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AclVerb>) -> Resu
     let (output, rules) = match verb {
         AclVerb::Allow(args) => {
             let rules = args.rules()?;
-            admin.add_rules(rules.clone()).await?;
-            warn_of_unknown(&admin, &args.name).await;
+            add(&admin, &args.name, &rules).await?;
             (args.output, rules)
         }
         AclVerb::Deny(args) => {
             let rules: Vec<_> = args.rules()?.into_iter().map(AccessRule::denied).collect();
-            admin.add_rules(rules.clone()).await?;
-            warn_of_unknown(&admin, &args.name).await;
+            add(&admin, &args.name, &rules).await?;
             (args.output, rules)
         }
         AclVerb::Remove(args) => {
@@ -182,6 +180,20 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AclVerb>) -> Resu
         }
     };
     output.print(&rules.into_iter().map(RuleRow::from).collect::<Vec<_>>())
+}
+
+/// Stores the rules of a user, and warns of those that may not mean what they seem to.
+async fn add(admin: &Admin, name: &str, rules: &[AccessRule]) -> Result<(), CliError> {
+    admin.add_rules(rules.to_vec()).await?;
+    warn_of_unknown(admin, name).await;
+    // The name of a group or a transactional id may have a '*', so the cluster cannot refuse such a rule.
+    for rule in rules.iter().filter(|rule| rule.name.contains(ANY) && (rule.name != ANY || rule.is_prefix)) {
+        let resource = rule.resource_text();
+        remark(format_args!(
+            "warning: '*' is a wildcard only at the end, so '{resource}' matches only names that have a '*' themselves"
+        ));
+    }
+    Ok(())
 }
 
 /// Warns of a rule for a user that the cluster does not have. It may still be meant, so it is no error.

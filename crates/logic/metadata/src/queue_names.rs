@@ -131,6 +131,27 @@ pub fn unescaped(text: &str) -> Cow<'_, str> {
     as_text(&bytes).into()
 }
 
+/// Returns whether a rule escapes a character that the names which it is compared with have as it is.
+pub(crate) fn has_needless_escape(name: &str) -> bool {
+    let (scope, rest) = split_scope(name);
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let has_one = |text: &str| {
+        let mut escapes = text.split('%').skip(1).filter_map(|part| u8::from_str_radix(part.get(..2)?, 16).ok());
+        escapes.any(is_plain)
+    };
+    has_one(&scope.replace(ESCAPED_DOT, "")) || has_one(rest)
+}
+
+/// Splits a name in a rule into the part in which a dot is escaped, and the rest.
+fn split_scope(name: &str) -> (&str, &str) {
+    if let Some(rest) = name.strip_prefix(RESERVED_PREFIX) {
+        return rest.split_once('.').unwrap_or((rest, ""));
+    }
+    let Some((start, rest)) = name.split_once(ESCAPED_DOT) else { return ("", name) };
+    let is_database = start.strip_prefix("db").is_some_and(|number| number.parse::<u64>().is_ok());
+    if is_database { (start, rest) } else { ("", name) }
+}
+
 /// Returns a name of any bytes as users write it in rules.
 pub(crate) fn as_text(name: &[u8]) -> String {
     let mut text = String::new();

@@ -125,6 +125,12 @@ fn a_rule_that_can_never_match_is_refused() {
         .refuses(add(AccessRule { resource: ResourceKind::Group, ..rule(Write, "a") }), "does not have that operation");
     cluster.refuses(add(AccessRule { user: "role:".into(), ..rule(Read, "a") }), "no role");
     cluster.refuses(add(AccessRule { user: "role:*".into(), ..rule(Read, "a") }), "no wildcard");
+    for name in ["w%2Ex", "pay%2e*", "a%2Db", "/%41*", "amq.shop.a%2Eb", "amq.shop%2eeu.a", "db1%2Ea%2Eb"] {
+        cluster.refuses(add(rule(Read, name)), "as they are");
+    }
+    for name in ["db1%2Ex", "/db1%2E*", "amq.shop%2E*", "w%252Ex", "100%"] {
+        cluster.run(add(rule(Read, name))).unwrap();
+    }
     cluster.refuses(add(rule(Read, "highwater:orders:0")), "the rules of its topic");
     cluster.refuses(add(AccessRule { host: "::ffff:10.0.0.1".into(), ..rule(Read, "a") }), "no client");
 }

@@ -27,6 +27,13 @@ fn a_file_of_json_belongs_on_standard_input() {
 }
 
 #[test]
+fn a_star_inside_the_name_of_a_group_is_no_wildcard() {
+    let fixture = Fixture::new();
+    assert!(run(&fixture, "acl deny * all group:*.dlq").stderr.contains("'group:*.dlq' matches only names that have"));
+    assert!(!run(&fixture, "acl deny * all group:dlq.* group:*").stderr.contains("wildcard"));
+}
+
+#[test]
 fn an_offset_belongs_to_one_partition() {
     let fixture = with_one_order();
     refused(&run(&fixture, "consume orders --offset 1 --exit-at-end"), 3, &["orders-0", "select one with --partition"]);

@@ -9,7 +9,7 @@ use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
-use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_suffix, of_prefix};
+use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_needless_escape, has_suffix, of_prefix};
 use crate::record::MetadataRecord;
 use crate::user::User;
 
@@ -69,6 +69,13 @@ fn never_matches(rule: &AccessRule) -> Option<&'static str> {
         return Some(
             "the key 'highwater:TOPIC:PARTITION' has the rules of its topic, so name that; for another name, write the \
              ':' as %3A",
+        );
+    }
+    if rule.resource == ResourceKind::Topic && has_needless_escape(prefix_in_default_vhost(rule).unwrap_or(&rule.name))
+    {
+        return Some(
+            "write letters, digits, '-', '_' and '.' as they are; %2E is only for a dot in the name of a virtual host, or \
+             after the dbN of a key. Write a '%' that is part of the name as %25",
         );
     }
     let role = rule.user.strip_prefix(ROLE_PREFIX);
