@@ -11,6 +11,7 @@ import pytest
 from jobs import KINDS, Amqp, Sqs, Stream, send_for_a_reason
 from mirror import Mirror
 from nodes import until
+from topics import Topics
 
 
 class Work:
@@ -123,6 +124,44 @@ def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the
     sqs.send("new")
     counts = {it["Body"]: it["Attributes"]["ApproximateReceiveCount"] for it in sqs.queue.take(2)}
     assert counts == {"job": "2", "new": "1"}
+
+
+def test_a_position_waits_for_the_results_that_were_written_before_it(start):
+    source, mirror = start(1), Mirror(start(1), "input")
+    there = Topics(source.address("kafka"))
+    for topic in ("input", "output"):
+        there.create(topic)
+    there.write("input", "ab")
+    mirror.run("create", f"--standby --from {there.address}")
+    for offset, result in enumerate("AB", 1):
+        catch_up(mirror)
+        if result == "B":
+            mirror.run("pause", "output")
+            until("the pause has begun", lambda: mirror.topic("output")["lag_ms"] > 2_000)
+        there.write("output", result)
+        there.commit("input", "input", offset)
+    # The definitions are read before the positions, so a whole round lies between these two.
+    for name in ("first", "second"):
+        source.command(f"vhost create {name}")
+        until("a round has begun", lambda name=name: name in mirror.nodes.command("vhost list"))
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    assert mirror.copy.values("output") == ["A"]
+    assert mirror.copy.offsets("input") == [1]
+
+
+def test_a_message_that_the_source_has_taken_back_is_a_repetition_after_a_planned_switch(start):
+    source, mirror = start(1), Mirror(start(1), "returned")
+    queue = Amqp(source, "returned")
+    queue.declare()
+    queue.send("job")
+    queue.channel.basic_nack(until("the job", queue.take)[1])
+    queue.channel.tx_commit()
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    mirror.run("promote")
+    channel = Amqp(mirror.nodes, "returned").channel
+    assert until("the job", lambda: channel.basic_get(queue.name)[0]).redelivered
 
 
 def test_a_repetition_still_shows_after_two_moves(start):

@@ -127,7 +127,8 @@ def test_a_deletion_that_overtakes_the_mirror_stops_only_that_topic(kafka, mirro
     until("it is logged", lambda: any("stopped a topic" in it and name in it for it in mirror.nodes.log().splitlines()))
     kafka.write(f"{name}-other", ["goes on"])
     mirror.reach(1, topic=f"{name}-other")
-    assert "not a complete copy" in mirror.run("promote", fails=True)
+    for options in ("", "--accept-loss"):
+        assert f"mirror resume {name} {name} --accept-loss" in mirror.run("promote", options, fails=True)
     mirror.run("resume", f"{name} --accept-loss")
     mirror.reach(9)
     until("the start follows", lambda: mirror.copy.read(name) == kafka.read(name))

@@ -72,7 +72,7 @@ pub(crate) enum MirrorVerb {
     Promote {
         #[command(flatten)]
         takeover: TakeoverArgs,
-        /// Also open topics that have failed, or may lack tombstones
+        /// Also open, as they are, topics whose copy cannot continue, or may lack tombstones
         #[arg(long)]
         accept_loss: bool,
     },

@@ -115,7 +115,7 @@ impl Cut {
         read?;
         if let Some(stuck) = awaited.iter().find(|it| !it.copy(&image).is_some_and(|copy| copy.stage.copies())) {
             return Err(Trouble::Local.with(format!(
-                "the state of queues waits for topic '{}', which is not being copied and may have their messages",
+                "the state of queues and groups waits for topic '{}', which is not being copied and may have their messages",
                 stuck.topic
             )));
         }
@@ -163,7 +163,8 @@ async fn read_ends(link: &Link, layout: &Layout, awaited: &mut [Awaited]) -> Sou
         match end {
             Ok(end) => awaited.end = Some(end),
             Err(error) => {
-                let text = format!("the state of queues waits for the end of topic '{}': {error}", awaited.topic);
+                let topic = &awaited.topic;
+                let text = format!("the state of queues and groups waits for the end of topic '{topic}': {error}");
                 result = Err(error.kind.with(text));
             }
         }

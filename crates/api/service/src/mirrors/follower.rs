@@ -8,6 +8,7 @@ mod promotion;
 mod rehearsal;
 mod topics;
 mod unknown_starts;
+mod waiting_positions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use self::positions::Positions;
 pub(super) use self::promotion::open_topics;
+use self::waiting_positions::{Reading, WaitingPositions};
 use super::groups::{Found, Promoted};
 use super::held::copy_ends;
 use super::survey::{KnownSettings, Survey, omission};
@@ -43,7 +45,7 @@ type Ends = BTreeMap<TopicName, Vec<SourceResult<Offset>>>;
 pub(super) struct Report {
     /// The last failure, and the time of the first one since a success.
     pub(super) trouble: Option<(Uptime, SourceError)>,
-    /// The time at which the last complete round began.
+    /// The time at which the last complete round began. A round is complete when its positions are stored.
     pub(super) complete_at: Option<Uptime>,
     pub(super) omissions: Vec<v1::MirrorOmission>,
     pub(super) groups: Vec<GroupReport>,
@@ -103,6 +105,7 @@ struct Follower {
     /// The queues that the source has deleted, and what has to be copied before they are deleted here.
     discards: Option<topics::Discards>,
     positions: Positions,
+    waiting_positions: WaitingPositions,
     /// The settings of groups that are left out; `None` until the others are copied.
     omitted_settings: Option<Vec<v1::MirrorOmission>>,
     /// What the groups of the source hold up a promotion with: their members, or a position that is unknown.
@@ -120,8 +123,9 @@ pub(super) async fn run(service: &Service, name: &str) {
                 let began_at = Uptime::now(&service.clock);
                 let result = Box::pin(follower.round(service, &image, mirror)).await;
                 let report = &mut follower.report;
-                report.complete_at =
-                    if result.is_ok() && mirror.phase.follows() { Some(began_at) } else { report.complete_at };
+                if result.is_ok() && mirror.phase.follows() {
+                    report.complete_at = follower.waiting_positions.complete_at(began_at);
+                }
                 // A source is expected to be shut down after the move.
                 let error = result.err().filter(|_| mirror.phase != Phase::Finished);
                 report.trouble =
@@ -231,7 +235,12 @@ impl Follower {
             self.group_obstacle.get_or_insert_with(|| start.obstacle());
             self.report.omissions.push(omission("group", &start.group, &start.reason));
         }
-        let positions = self.positions.follow(service, survey, groups, &ends, began, promoted.is_some()).await;
+        let positions = match Box::pin(self.waiting_positions.pass(service, survey, Reading { groups, began })).await {
+            Ok(Some(Reading { groups, began })) => {
+                self.positions.follow(service, survey, groups, &ends, began, promoted.is_some()).await
+            }
+            held_back => held_back.map(drop),
+        };
         (self.report.groups, self.report.split_groups) = self.positions.groups(Uptime::now(&service.clock));
         self.report.omissions.extend(self.omitted_settings.iter().flatten().cloned());
         self.report.omissions.extend(self.positions.omissions());

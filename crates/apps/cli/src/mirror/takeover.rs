@@ -43,7 +43,7 @@ fn partitions_of<'a>(mirror: &'a Mirror, name: &str) -> &'a [MirroredPartition] 
 fn keep_source_ends(after: &mut Mirror, before: &Mirror) {
     for topic in &mut after.topics {
         for (now, then) in topic.partitions.iter_mut().zip(partitions_of(before, &topic.name)) {
-            now.source_end = now.source_end.or(then.source_end);
+            now.source_end = now.source_end.max(then.source_end);
         }
     }
 }
@@ -102,6 +102,9 @@ impl TakeoverArgs {
         remark(format_args!(
             "would open {topics} once the source is quiet and all is copied; the copy is {lag} behind"
         ));
+        for topic in before.topics.iter().filter(|topic| topic.state == "failed") {
+            remark(format_args!("would open '{}' as it is, and copy no more of its records", topic.name));
+        }
         check.waits_for.iter().for_each(|what| remark(format_args!("would wait for {what}")));
         Ok(())
     }

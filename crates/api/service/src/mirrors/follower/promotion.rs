@@ -55,6 +55,7 @@ impl Follower {
             _ if reader.is_some() => reader.map(|group| still_reading(group)),
             (Ok(()), _, Some(since)) if !has_grown => {
                 unfinished(&ends, status, mirror.is_standby.then(|| now.ms_since(since)))
+                    .or_else(|| self.held_back_positions())
             }
             (Ok(()), ..) => Some("the source to stay quiet for a moment".to_owned()),
         };
@@ -66,6 +67,13 @@ impl Follower {
                 .await?;
         }
         round
+    }
+
+    fn held_back_positions(&self) -> Option<String> {
+        if self.waiting_positions.is_empty() {
+            return None;
+        }
+        Some("the records that the groups wrote before their last commits".to_owned())
     }
 }
 

@@ -74,11 +74,21 @@ fn steered(topic: &Topic, copy: &Mirrored, steering: &Steering, context: &Contex
                 (next.skips_until, next.may_lack_tombstones) = (context.now.plus_ms(SKIP_MS), false);
             }
         }
+        // The operator accepts the loss of the records that are named, and would lose all later ones too.
+        Action::Promote if is_failed && copy.is_skippable => {
+            let reason = format!(
+                "topic '{name}' is not a complete copy: {}. Skip those records with `highwater mirror resume {} {name} \
+                 --accept-loss`, so that the later ones are copied, or delete it here to copy it again",
+                copy.failure, copy.mirror
+            );
+            return Err(refusal(&copy.mirror, reason));
+        }
         Action::Promote if !steering.accepts_loss && !is_deleted_queue && (is_failed || copy.may_lack_tombstones) => {
             let what =
                 if is_failed { &copy.failure } else { "it may have records that the source has deleted by their keys" };
             let reason = format!(
-                "topic '{name}' is not a complete copy: {what}. Delete it here to copy it again, or add --accept-loss"
+                "topic '{name}' is not a complete copy: {what}. Add --accept-loss to open it as it is, or delete it here; \
+                 it is then copied again if the source has it"
             );
             return Err(refusal(&copy.mirror, reason));
         }
