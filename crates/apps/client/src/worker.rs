@@ -121,5 +121,5 @@ where
 {
     let named = NamedOutcome::default();
     let handling = handler(QueueMessage { named: Some(named.clone()), ..message });
-    Box::pin(async move { named.or(handling.await.into_outcome()) })
+    Box::pin(async move { named.or(handling.await.into_outcome()).within_limits() })
 }

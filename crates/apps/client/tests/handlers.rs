@@ -33,6 +33,14 @@ async fn the_test_sees_an_outcome_that_the_handler_only_named() {
 }
 
 #[tokio::test]
+async fn a_result_that_is_too_large_fails_the_attempt() {
+    let reply = |bytes| message("").handle_with(move |_| async move { MessageOutcome::reply(vec![0; bytes]) });
+    assert!(matches!(reply(65_536).await, MessageOutcome::AckWithResult { .. }));
+    let MessageOutcome::Fail { reason, .. } = reply(65_537).await else { panic!("the attempt has not failed") };
+    assert!(reason.contains("65537 bytes exceeds the limit"), "{reason}");
+}
+
+#[tokio::test]
 async fn a_typed_handler_gets_only_what_can_be_decoded() {
     let double = typed(Json, |number: u32, _| async move { MessageOutcome::reply_json(&(2 * number)) });
     assert_eq!(message("21").handle_with(&double).await, MessageOutcome::reply("42"));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
-use highwater_types::queue::{REASON_BYTES_MAX, RESULT_KEEP_MS_DEFAULT};
+use highwater_types::queue::{REASON_BYTES_MAX, RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT};
 use highwater_types::{ErrorCode, PartitionId, Timestamp};
 
 use super::message::MessageToken;
@@ -49,6 +49,17 @@ pub enum MessageOutcome {
 impl MessageOutcome {
     pub(crate) const fn is_ack(&self) -> bool {
         matches!(self, Self::Ack | Self::AckWithResult { .. } | Self::AckAndPublish(_))
+    }
+
+    /// Replaces an ack whose result the server would refuse for its size, so that the test of a handler sees that too.
+    pub(crate) fn within_limits(self) -> Self {
+        match &self {
+            Self::AckWithResult { value, .. } if value.len() > RESULT_BYTES_MAX => Self::fail(format_args!(
+                "result of {} bytes exceeds the limit of {RESULT_BYTES_MAX} bytes: store it elsewhere",
+                value.len()
+            )),
+            _ => self,
+        }
     }
 
     /// Creates an ack with the result of a job, or the reply to a request. It has at most 64 KiB, and is kept for an hour.
