@@ -9,8 +9,13 @@ const FORMS: &str = "--forms=most equal|some different|beside|JSON";
 const OWN_PORTS: &str = "grpc or kafka or amqp or redis";
 
 #[test]
-fn no_request_to_a_binary_protocol_stops_a_node() {
-    run_pytest("guards", &[WAIT, FORMS, "test_operations.py", "-k", OWN_PORTS], |_| {});
+fn no_call_of_grpc_stops_a_node() {
+    run_pytest("guards", &[WAIT, FORMS, "test_operations.py", "-k", "grpc"], |_| {});
+}
+
+#[test]
+fn no_request_to_another_binary_protocol_stops_a_node() {
+    run_pytest("guards", &[WAIT, FORMS, "test_operations.py", "-k", &format!("({OWN_PORTS}) and not grpc")], |_| {});
 }
 
 #[test]
@@ -30,7 +35,12 @@ fn no_queue_groups_stop_a_node() {
 
 #[test]
 fn the_budgets_together_stop_no_node() {
-    run_pytest("guards", &[WAIT, "test_together.py", "test_turns.py", "test_slow_disk.py"], |_| {});
+    run_pytest("guards", &[WAIT, "test_together.py"], |_| {});
+}
+
+#[test]
+fn the_work_of_one_user_takes_turns() {
+    run_pytest("guards", &[WAIT, "test_turns.py", "test_slow_disk.py"], |_| {});
 }
 
 #[test]
