@@ -92,6 +92,26 @@ def test_a_share_group_moves_with_its_waiting_jobs_and_its_settings(kafka, start
         assert jobs == [(15, 1)]
 
 
+def test_a_share_group_repeats_no_job_that_it_has_finished_behind_an_aborted_one(kafka, mirror, name):
+    begin_at_earliest(kafka, name)
+    entry = ConfigEntry("share.isolation.level", "read_committed", incremental_operation=AlterConfigOpType.SET)
+    results(kafka.admin.incremental_alter_configs([ConfigResource("group", name, incremental_configs=[entry])]))
+    kafka.create(name)
+    producer = kafka.producer(transactional_id=name)
+    for end in (producer.commit_transaction, producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        kafka.write(name, ["job"], producer)
+        end(SECONDS_MAX)
+    with working(kafka, name, 2) as jobs:
+        assert jobs == [(0, 1), (4, 1)]
+    kafka.write(name, ["waiting"])
+    mirror.create(kafka.address)
+    mirror.reach(7)
+    mirror.run("promote")
+    with working(mirror.copy, name, 1) as jobs:
+        assert jobs == [(6, 2)]
+
+
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_member_at_the_source_prevents_the_promotion_of_its_topics(kafka, mirror, name, protocol):
     kafka.create(f"{name}-unread")

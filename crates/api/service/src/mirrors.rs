@@ -14,6 +14,7 @@ mod commands;
 mod copier;
 mod cut;
 mod findings;
+mod finished;
 mod follower;
 mod groups;
 mod held;

@@ -151,7 +151,8 @@ impl Survey<'_> {
         if group.is_share
             && let Ok(positions) = &mut positions
         {
-            self.pass_finished(&group.name, positions).await;
+            let is_idle = is_final || group.has_members != Some(true);
+            self.pass_finished(&group.name, positions, is_idle).await;
             self.add_unlisted_partitions(positions);
         }
         Ok(members.and_then(|members| Ok(Found { group: group.clone(), members, positions: positions? })))
@@ -165,30 +166,6 @@ impl Survey<'_> {
             let count = self.layout.topic(topic, None).map_or(0, |topic| topic.leaders.len());
             let all = (0..).take(count).map(|partition| Position::unknown(topic, partition));
             positions.extend(all.filter(|position| !listed.contains(&position.key())));
-        }
-    }
-
-    /// Corrects the offsets of a share group, which a source reports as they were before the last acknowledgement. Where that
-    /// fails, the group gets some records again, and the status says so.
-    async fn pass_finished(&self, group: &str, positions: &mut [Position]) {
-        let mut brokers: Vec<_> = self.layout.brokers.values().collect();
-        for position in positions.iter_mut().filter(|it| it.unfinished != Some(0)) {
-            let Some(place) = position.state.clone() else { continue };
-            let asked = (group.to_owned(), place);
-            let calls: Vec<_> = brokers
-                .iter()
-                .map(|address| self.link.call(address, &asked, |broker, (group, place)| broker.finished(group, place)))
-                .collect();
-            let answers = join_all(calls).await;
-            for (address, answer) in std::mem::take(&mut brokers).into_iter().zip(answers) {
-                match answer {
-                    Ok(Ok(finished)) => position.pass(finished),
-                    Ok(Err(error)) if error.kind == Trouble::Moved => {}
-                    // It would fail for the other partitions too.
-                    _ => continue,
-                }
-                brokers.push(address);
-            }
         }
     }
 

@@ -9,7 +9,7 @@ use highwater_groups::consumer::{CommittedOffset, GroupId};
 use highwater_metadata::QueueRetention;
 use highwater_metadata::mirror::MirrorCommand;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, FeatureLevel, OffsetRange, TopicId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, TopicId, TopicName};
 
 use super::{Position, SourceGroup};
 use crate::share::offsets::unless_missing;
@@ -37,16 +37,6 @@ impl Position {
         let end = ends.get(&self.key()).copied()??;
         // The offset that a source reports for a share group can lie before the records that were finished last.
         Some(if self.unfinished == Some(0) { end } else { end.min(self.offset.get()) })
-    }
-
-    /// Moves the offset past the finished records that follow it without a break.
-    pub(super) fn pass(&mut self, mut finished: Vec<OffsetRange>) {
-        finished.sort_by_key(|range| range.start);
-        for range in finished {
-            if range.contains(self.offset) {
-                self.offset = range.end;
-            }
-        }
     }
 
     /// Returns at most how many records a share group gets here although it has finished them at the source.

@@ -134,6 +134,15 @@ impl Log {
         self.add(marker.to_batch(Timestamp::from_ms(START_MS)).unwrap().bytes());
     }
 
+    /// Returns what Kafka stores of [`SHARE_GROUP`]: an earlier start, and the records behind it without their gaps.
+    fn finished_shares(&self) -> Vec<OffsetRange> {
+        let start = Offset::ZERO.saturating_add(self.position.get().saturating_sub(30));
+        let offsets = self.committed.iter().map(|(offset, _)| *offset).filter(|it| (start..self.position).contains(it));
+        let mut ranges: Vec<_> = offsets.map(|offset| OffsetRange::new(offset, offset.saturating_add(1))).collect();
+        ranges.push(OffsetRange::new(Offset::ZERO, start));
+        ranges
+    }
+
     fn last_stable(&self) -> Offset {
         self.open.as_ref().map_or(self.end, |(first, _)| *first)
     }
@@ -320,7 +329,7 @@ impl Broker for Connection {
 
     fn finished<'a>(&'a mut self, _: &'a str, place: &'a Place) -> SourceCall<'a, SourceResult<Vec<OffsetRange>>> {
         self.answer(|state| match place.partition as usize == self.1 {
-            true => Ok(vec![OffsetRange::new(Offset::ZERO, state.logs[self.1].position)]),
+            true => Ok(state.logs[self.1].finished_shares()),
             false => Err(Trouble::Moved.with("the broker does not store that state")),
         })
     }
