@@ -16,6 +16,8 @@ pub enum Bug {
     StaleEnd,
     /// A standby takes a message for finished before it has the copy that the source has made of it.
     OutcomeBeforeItsRecords,
+    /// A standby stores a group's offset before it has the records that were written before the commit.
+    PositionBeforeItsResults,
     /// A request whose connection broke counts as not carried out.
     LostAnswerIsRefusal,
     /// A node that cannot be dialed is not searched through other nodes.

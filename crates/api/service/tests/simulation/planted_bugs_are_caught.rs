@@ -94,6 +94,12 @@ fn a_standby_that_finishes_a_job_before_it_has_the_dead_letter() {
 }
 
 #[test]
+fn a_standby_that_stores_an_offset_before_it_has_the_results() {
+    let run = |seed, plan| run_life(seed, plan, mirror::moves::failed_over);
+    caught_in(run, Bug::Broker(InBroker::PositionBeforeItsResults), ONE, &["offsets_wait_for_results"]);
+}
+
+#[test]
 fn a_panic_that_stops_only_its_partition() {
     caught(Bug::Broker(InBroker::Panic(Site::Apply, "topic")), WITHOUT_GROUPS, &["nothing_panics"]);
 }

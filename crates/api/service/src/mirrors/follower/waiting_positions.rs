@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_metadata::MetadataImage;
 use highwater_types::TopicId;
 
@@ -52,6 +53,9 @@ impl WaitingPositions {
         survey: &Survey<'_>,
         reading: Reading,
     ) -> SourceResult<Option<Reading>> {
+        if !survey.mirror.is_standby || is_planted(Bug::PositionBeforeItsResults) {
+            return Ok(Some(reading));
+        }
         // A reading that is always replaced by a newer one would never pass behind a slow link.
         if let Some(waiting) = &mut self.waiting
             && !waiting.cut.is_reached(service, survey.mirror).await?
@@ -63,7 +67,7 @@ impl WaitingPositions {
         let has_positions = reading.groups.iter().flatten().any(|found| !found.positions.is_empty());
         let mut cut = Cut::default();
         // A failure is returned by the next round, if it lasts.
-        if survey.mirror.is_standby && has_positions && cut.is_reached(service, survey.mirror).await != Ok(true) {
+        if has_positions && cut.is_reached(service, survey.mirror).await != Ok(true) {
             self.waiting = Some(Waiting { reading, cut, copies });
         } else {
             passed = Some(reading);

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use highwater_proto::v1;
-use highwater_types::Offset;
+use highwater_types::{ErrorCode, Offset};
 
-use super::source::TOPIC;
+use super::source::{GROUP, TOPIC};
 use super::{FAULTS_MS, Run, jobs, partitions};
 use crate::host::Host;
 use crate::transactions::clients::located;
@@ -27,10 +27,34 @@ pub fn failed_over(world: &mut World) {
     if run.compare().is_some() {
         run.find_jobs(promised.ends);
         run.compare_jobs(promised.finished);
+        run.find_results();
     }
 }
 
 impl Run<'_> {
+    /// Checks that all records are here which the source had when the group first reached one of its copied offsets.
+    fn find_results(&mut self) {
+        let Some(copies) = self.call(|node| async { partitions(node).await }) else { return };
+        let offsets = self.call(|node| async move {
+            match node.client.describe_group(v1::DescribeGroupRequest { group: GROUP.to_owned() }).await {
+                Ok(answer) => Some(answer.group?.offsets),
+                Err(error) => (error.code == ErrorCode::UnknownGroup).then(Vec::new),
+            }
+        });
+        let state = self.source.state();
+        for stored in offsets.into_iter().flatten().filter(|it| it.offset > Some(0)) {
+            let commits = &state.logs[stored.partition as usize].commits;
+            let (_, ends) = commits.iter().find(|(position, _)| Some(position.to_wire()) >= stored.offset).unwrap();
+            for ((log, end), copy) in state.logs.iter().zip(ends).zip(&copies) {
+                let is_missing = |offset: &Offset| offset < end && Some(offset.get()) >= copy.copied;
+                if let Some(missing) = log.committed.iter().map(|(offset, _)| *offset).find(is_missing) {
+                    let text = format!("partition {} lacks offset {missing}, but has {stored:?}", copy.partition);
+                    self.world.history.object("offsets_wait_for_results", text);
+                }
+            }
+        }
+    }
+
     /// Checks that each job which the source has not finished is in some queue of each replica, if it is older than the lag
     /// or has ever been copied. A job keeps its key when it moves.
     fn find_jobs(&mut self, promised: [Offset; 2]) {

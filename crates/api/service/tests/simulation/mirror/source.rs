@@ -41,6 +41,8 @@ pub struct Log {
     /// The offsets and keys of the committed records, in any order.
     pub committed: Vec<(Offset, u64)>,
     pub position: Offset,
+    /// Each position that [`GROUP`] has committed, with the ends of both partitions at that time.
+    pub commits: Vec<(Offset, [Offset; 2])>,
     pub jobs: Jobs,
 }
 
@@ -182,7 +184,8 @@ impl Source {
     pub fn step(&self) {
         let State { logs, dice, steps, moves_jobs, .. } = &mut *self.state();
         let finished = logs.each_ref().map(|log| log.jobs.finished.len());
-        steps.push(Moment { finished, ends: logs.each_ref().map(|log| log.end) });
+        let ends = logs.each_ref().map(|log| log.end);
+        steps.push(Moment { finished, ends });
         let index = dice.index(2);
         let [log, other] = logs.get_disjoint_mut([index, 1 - index]).unwrap();
         if *moves_jobs && dice.percent(80) {
@@ -199,7 +202,10 @@ impl Source {
                 log.write(dice, false);
             }
             2 => log.position = Offset::ZERO,
-            3..8 => log.position = log.last_stable(),
+            3..8 => {
+                log.position = log.last_stable();
+                log.commits.push((log.position, ends));
+            }
             8..16 => log.end_transaction(dice.percent(60)),
             kind => log.write(dice, kind % 2 == 0),
         }
