@@ -205,7 +205,7 @@ impl<'a> Checks<'a> {
     fn node(&mut self, member: &Member) {
         let (node, address) = (member.node(), member.registration.address_for(self.listener));
         if member.is_fenced {
-            let advice = "restart it; if its data is lost, replace it with a new node and decommission it";
+            let advice = "restart it; if its data is lost, add a new node and run `highwater cluster replace`";
             let text = format!("node {node} ({address}) does not answer the controller and is fenced");
             self.note(Critical, "node-fenced", text, advice);
         } else if !self.answers(node) {
