@@ -41,6 +41,17 @@ async fn a_result_that_is_too_large_fails_the_attempt() {
 }
 
 #[tokio::test]
+async fn a_result_that_is_to_be_kept_too_long_fails_the_attempt() {
+    let keep = |seconds| {
+        let keep_for = std::time::Duration::from_secs(seconds);
+        message("").handle_with(move |_| async move { MessageOutcome::AckWithResult { value: "1".into(), keep_for } })
+    };
+    let week = 7 * 24 * 3_600;
+    assert!(matches!(keep(week).await, MessageOutcome::AckWithResult { .. }));
+    assert_eq!(keep(week + 1).await, MessageOutcome::fail("a result can be kept for at most 7 days"));
+}
+
+#[tokio::test]
 async fn a_typed_handler_gets_only_what_can_be_decoded() {
     let double = typed(Json, |number: u32, _| async move { MessageOutcome::reply_json(&(2 * number)) });
     assert_eq!(message("21").handle_with(&double).await, MessageOutcome::reply("42"));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
-use highwater_types::queue::{REASON_BYTES_MAX, RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT};
+use highwater_types::queue::{REASON_BYTES_MAX, RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT, RESULT_KEEP_MS_MAX};
 use highwater_types::{ErrorCode, PartitionId, Timestamp};
 
 use super::message::MessageToken;
@@ -51,13 +51,16 @@ impl MessageOutcome {
         matches!(self, Self::Ack | Self::AckWithResult { .. } | Self::AckAndPublish(_))
     }
 
-    /// Replaces an ack whose result the server would refuse for its size, so that the test of a handler sees that too.
+    /// Replaces an ack whose result the server would refuse, so that the test of a handler sees that too.
     pub(crate) fn within_limits(self) -> Self {
         match &self {
             Self::AckWithResult { value, .. } if value.len() > RESULT_BYTES_MAX => Self::fail(format_args!(
                 "result of {} bytes exceeds the limit of {RESULT_BYTES_MAX} bytes: store it elsewhere",
                 value.len()
             )),
+            Self::AckWithResult { keep_for, .. } if keep_for.as_millis() > RESULT_KEEP_MS_MAX.into() => {
+                Self::fail("a result can be kept for at most 7 days")
+            }
             _ => self,
         }
     }
