@@ -128,7 +128,9 @@ def test_a_deletion_that_overtakes_the_mirror_stops_only_that_topic(kafka, mirro
     kafka.write(f"{name}-other", ["goes on"])
     mirror.reach(1, topic=f"{name}-other")
     for options in ("", "--accept-loss"):
-        assert f"mirror resume {name} {name} --accept-loss" in mirror.run("promote", options, fails=True)
+        refusal = mirror.run("promote", options, fails=True)
+        assert "not a complete copy" in refusal
+        assert f"mirror resume {name} {name} --accept-loss" in refusal
     mirror.run("resume", f"{name} --accept-loss")
     mirror.reach(9)
     until("the start follows", lambda: mirror.copy.read(name) == kafka.read(name))

@@ -187,7 +187,7 @@ async fn add(admin: &Admin, name: &str, rules: &[AccessRule]) -> Result<(), CliE
     admin.add_rules(rules.to_vec()).await?;
     warn_of_unknown(admin, name).await;
     // The name of a group or a transactional id may have a '*', so the cluster cannot refuse such a rule.
-    for rule in rules.iter().filter(|rule| rule.name.contains(ANY) && (rule.name != ANY || rule.is_prefix)) {
+    for rule in rules.iter().filter(|rule| rule.has_literal_star()) {
         let resource = rule.resource_text();
         remark(format_args!(
             "warning: '*' is a wildcard only at the end, so '{resource}' matches only names that have a '*' themselves"

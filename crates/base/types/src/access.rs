@@ -168,6 +168,12 @@ impl AccessRule {
         }
     }
 
+    /// Returns whether the name has a `*` that is no wildcard, and so matches only a `*`.
+    #[must_use]
+    pub fn has_literal_star(&self) -> bool {
+        self.name.contains(ANY) && (self.name != ANY || self.is_prefix)
+    }
+
     /// Returns the rule that denies the same.
     #[must_use]
     pub fn denied(self) -> Self {

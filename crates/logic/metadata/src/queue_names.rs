@@ -117,8 +117,7 @@ pub fn unescaped(text: &str) -> Cow<'_, str> {
     let Some((start, rest)) = text.split_once('%') else { return text.into() };
     let mut bytes = start.as_bytes().to_vec();
     for part in rest.split('%') {
-        if let Some((digits, tail)) = part.split_at_checked(2)
-            && let Ok(byte) = u8::from_str_radix(digits, 16)
+        if let Some((byte, tail)) = split_escape(part)
             && byte != b'.'
         {
             bytes.push(byte);
@@ -131,14 +130,18 @@ pub fn unescaped(text: &str) -> Cow<'_, str> {
     as_text(&bytes).into()
 }
 
+/// Splits the text behind a `%` into the byte that its digits stand for, and the rest.
+fn split_escape(text: &str) -> Option<(u8, &str)> {
+    let (digits, rest) = text.split_at_checked(2)?;
+    let byte = u8::from_str_radix(digits, 16).ok()?;
+    Some((byte, rest))
+}
+
 /// Returns whether a rule escapes a character that the names which it is compared with have as it is.
 pub(crate) fn has_needless_escape(name: &str) -> bool {
     let (scope, rest) = split_scope(name);
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let has_one = |text: &str| {
-        let mut escapes = text.split('%').skip(1).filter_map(|part| u8::from_str_radix(part.get(..2)?, 16).ok());
-        escapes.any(is_plain)
-    };
+    let has_one = |text: &str| text.split('%').skip(1).filter_map(split_escape).any(|(byte, _)| is_plain(byte));
     has_one(&scope.replace(ESCAPED_DOT, "")) || has_one(rest)
 }
 

@@ -90,7 +90,7 @@ fn a_failure_cancels_a_promotion_and_a_closed_topic_is_never_copied_again() {
     [steer(Action::Promote, false), fail(a), close()].into_iter().for_each(|it| cluster.run(it).unwrap());
     assert_eq!(stages(&cluster), [Stage::Failed, Stage::Copying]);
     for accepts_loss in [false, true] {
-        cluster.refuses(steer(Action::Promote, accepts_loss), "so that the later ones are copied");
+        cluster.refuses(steer(Action::Promote, accepts_loss), "--accept-loss`, so that the later ones are copied");
     }
     for command in [steer(Action::Resume, true), steer(Action::Promote, false), close(), fail(a)] {
         cluster.run(command).unwrap();

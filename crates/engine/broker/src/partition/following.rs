@@ -79,11 +79,12 @@ impl PartitionHandle {
         &self,
         term: Term,
         lost: OffsetRange,
-        delivered_below: Option<Offset>,
+        delivered_below: Offset,
     ) -> Result<(), DeleteError> {
         let queues = self.queues.image();
         let mut records: Vec<_> = restored::endings(&queues, lost).collect();
-        records.push(QueueRecord::of_partition(Change::Following { source_end: None, delivered_below }));
+        let released = Change::Following { source_end: None, delivered_below: Some(delivered_below) };
+        records.push(QueueRecord::of_partition(released));
         self.commit_all(term, payloads(records.into_iter())).await
     }
 

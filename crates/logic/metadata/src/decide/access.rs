@@ -62,7 +62,7 @@ fn never_matches(rule: &AccessRule) -> Option<&'static str> {
     if rule.operation != Operation::All && !rule.resource.operations().contains(&rule.operation) {
         return Some("this kind of resource does not have that operation");
     }
-    if rule.resource == ResourceKind::Topic && rule.name.contains(ANY) && (rule.name != ANY || rule.is_prefix) {
+    if rule.resource == ResourceKind::Topic && rule.has_literal_star() {
         return Some("'*' is a wildcard only at the end of a name; write a '*' that is part of the name as %2A");
     }
     if rule.resource == ResourceKind::Topic && rule.name.starts_with(OF_PARTITION) && !has_suffix(&rule.name) {

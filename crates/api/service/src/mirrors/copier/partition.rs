@@ -225,7 +225,7 @@ async fn close(service: Service, handle: PartitionHandle, term: Term, is_failove
     let copied = last_gap(&handle, next).map_or(next, |gap| gap.start);
     if source_end.is_some() || is_failover {
         // The source may have delivered any of the messages. Even a quiet one has not stored which were given back.
-        handle.release_queues(term, OffsetRange::new(copied, next), Some(next)).await.map_err(ApiError::from)?;
+        handle.release_queues(term, OffsetRange::new(copied, next), next).await.map_err(ApiError::from)?;
     }
     Ok(CopyEnd { copied, next })
 }
