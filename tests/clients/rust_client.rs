@@ -96,6 +96,25 @@ async fn a_job_without_a_result_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_job_of_a_deleted_topic_does_not_get_the_result_of_another() {
+    let (_cluster, client) = start(3).await;
+    let old = client.jobs("sums", "adders").submit(terms(&[1]).partition(PartitionId::new(0))).await.unwrap();
+    client.admin().delete_topic("sums").await.unwrap();
+    client.admin().create_topic(NewTopic::new("sums").partitions(1)).await.unwrap();
+    start_adder(&client);
+    let jobs = client.jobs("sums", "adders");
+    let new = jobs.submit(terms(&[2])).await.unwrap();
+    assert_eq!(new.id().to_string(), old.id().to_string());
+    assert_eq!(new.result(TIMEOUT).await.unwrap().json(), Ok(2));
+
+    let stored = old.id().topic_id.unwrap().to_string();
+    for job in [old, jobs.job(0, 0).with_topic_id(stored.parse().ok())] {
+        let error = job.result(TIMEOUT).await.unwrap_err();
+        assert!(error.to_string().contains("another topic named 'sums'"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_worker_begins_a_request_that_has_timed_out() {
     let (_cluster, client) = start(1).await;
     let jobs = client.jobs("sums", "adders");

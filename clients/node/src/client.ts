@@ -55,7 +55,8 @@ export class Client {
    * once. Concurrent calls are sent in batches, and keep their order within a partition.
    */
   async publish(topic: string, value: Value, options: PublishOptions = {}): Promise<Position> {
-    return this.#producer.publish(topic, outgoing(value, options))
+    const { partition, offset } = await this.#producer.publish(topic, outgoing(value, options))
+    return { topic, partition, offset }
   }
 
   /** Returns a worker of a queue group. A missing group is created, and begins with the oldest record. */

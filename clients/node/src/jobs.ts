@@ -17,6 +17,8 @@ import { abortable, pause } from './waiting.js'
 /** Identifies a job. It is plain data, so another process can get the result with `Client.job`. */
 export interface JobId extends Position {
   readonly group: string
+  /** Tells the job from one at the same offset of a later topic of the same name. */
+  readonly topicId?: string
 }
 
 export interface WaitOptions {

@@ -6,8 +6,14 @@ import { HighwaterError, hasCode, required, withMayBeDone } from './errors.js'
 import { ProduceService } from './generated/highwater/v1/produce_pb.js'
 import { type Fields, sizeOf } from './record.js'
 
+/** The place of a record in its partition. An older node leaves the id of the topic empty. */
+export interface Written {
+  readonly offset: number
+  readonly topicId: string
+}
+
 interface Batch {
-  records: { fields: Fields; resolve(offset: number): void; reject(error: unknown): void }[]
+  records: { fields: Fields; resolve(written: Written): void; reject(error: unknown): void }[]
   bytes: number
   deadline: number
 }
@@ -32,8 +38,8 @@ export class PartitionWriter {
     this.#partition = partition
   }
 
-  /** Returns the offset of the record once it is stored. */
-  write(fields: Fields, deadline: number): Promise<number> {
+  /** Returns the place of the record once it is stored. */
+  write(fields: Fields, deadline: number): Promise<Written> {
     return new Promise((resolve, reject) => {
       const size = sizeOf(fields)
       let batch = this.#waiting.at(-1)
@@ -62,8 +68,8 @@ export class PartitionWriter {
     const hasWritten = Boolean(this.#stamp?.sequence)
     try {
       const contents = records.map(record => record.fields)
-      const baseOffset = await this.#produce(contents, deadline)
-      for (const [index, record] of records.entries()) record.resolve(baseOffset + index)
+      const { offset, topicId } = await this.#produce(contents, deadline)
+      for (const [index, record] of records.entries()) record.resolve({ offset: offset + index, topicId })
     } catch (error) {
       this.#beginEpoch(error)
       // In a new epoch, the partition would not recognize a repetition. So only what was refused is sent again.
@@ -81,14 +87,14 @@ export class PartitionWriter {
     }
   }
 
-  async #produce(records: Fields[], deadline: number): Promise<number> {
+  async #produce(records: Fields[], deadline: number): Promise<Written> {
     this.#stamp ??= await this.#register(deadline)
     const payload = { case: 'batch', value: encodeBatch(records, this.#stamp) } as const
     const request = { topic: this.#topic, partition: this.#partition, payload }
     const { result } = await this.#connection.call(ProduceService.method.produce, request, this.#timeLeft(deadline))
     const ack = required(result.case === 'ack' ? result.value : undefined, 'acknowledgement')
     this.#stamp.sequence = (this.#stamp.sequence + records.length) % SEQUENCES
-    return Number(ack.baseOffset)
+    return { offset: Number(ack.baseOffset), topicId: ack.topicId }
   }
 
   async #register(deadline: number): Promise<Stamp> {

@@ -5,7 +5,7 @@ import { partitionOfKey } from './batch.js'
 import type { Connection } from './connection.js'
 import { HighwaterError, hasCode, withMayBeDone } from './errors.js'
 import { checkInteger, refuseUnknown } from './options.js'
-import { PartitionWriter } from './partition-writer.js'
+import { PartitionWriter, type Written } from './partition-writer.js'
 import {
   addHeader,
   type Data,
@@ -35,6 +35,8 @@ export interface Outgoing extends Fields {
   partition: number | undefined
 }
 
+type Stored = Position & Written
+
 interface Topic {
   partitions?: Promise<number>
   refreshAt: number
@@ -63,7 +65,7 @@ export function outgoing(value: Value, options: PublishOptions): Outgoing {
 export class Producer {
   readonly #connection: Connection
   readonly #topics = new Map<string, Topic>()
-  readonly #unfinished = new Set<Promise<Position>>()
+  readonly #unfinished = new Set<Promise<Stored>>()
   #bytes = 0
 
   constructor(connection: Connection) {
@@ -71,7 +73,7 @@ export class Producer {
   }
 
   /** Publishes a record, as soon as `ready` has resolved. */
-  async publish(topic: string, record: Outgoing, ready?: Promise<unknown>): Promise<Position> {
+  async publish(topic: string, record: Outgoing, ready?: Promise<unknown>): Promise<Stored> {
     const size = sizeOf(record)
     if (size > RECORD_BYTES_MAX) {
       const message = `a record for ${topic} exceeds 17 MiB, which no topic allows; store its value elsewhere`
@@ -96,7 +98,7 @@ export class Producer {
     while (this.#unfinished.size > 0) await Promise.allSettled(this.#unfinished)
   }
 
-  async #write(name: string, record: Outgoing, ready?: Promise<unknown>): Promise<Position> {
+  async #write(name: string, record: Outgoing, ready?: Promise<unknown>): Promise<Stored> {
     const deadline = performance.now() + this.#connection.timeoutMs
     await ready
     const topic: Topic = this.#topics.get(name) ?? { refreshAt: 0, turn: randomInt(1 << 30), writers: [] }
@@ -104,8 +106,8 @@ export class Producer {
     const partition = choosePartition(topic, record, await this.#partitions(name, topic))
     topic.writers[partition] ??= new PartitionWriter(this.#connection, name, partition)
     try {
-      const offset = await topic.writers[partition].write(record, deadline)
-      return { topic: name, partition, offset }
+      const written = await topic.writers[partition].write(record, deadline)
+      return { topic: name, partition, ...written }
     } catch (error) {
       if (hasCode(error, 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION')) topic.refreshAt = 0
       throw error

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { clientOf, node, numbers, setUp, startProgram, startRelay, test, until } from './support.js'
+import { clientOf, command, node, numbers, setUp, startProgram, startRelay, test, until } from './support.js'
 
 test('a failed job is retried, and another client gets its result', async t => {
   const { client, topic, warnings } = await setUp(t)
@@ -17,6 +17,16 @@ test('a failed job is retried, and another client gets its result', async t => {
     .result()
   assert.deepEqual(result.json(), { attempt: 3 })
   assert.match(warnings.join(), /attempt 2 at .* failed: Error: not yet/)
+})
+
+test('a job of a deleted topic does not get the result of another', async t => {
+  const { client, topic } = await setUp(t)
+  const old = await client.submit(topic, 'g', 'old')
+  await command(`topic delete ${topic} --yes`)
+  await client.createTopic(topic, { partitions: 1 })
+  client.worker(topic, 'g').run(message => message.text())
+  assert.equal((await client.request(topic, 'g', 'new')).text(), 'new')
+  await assert.rejects(client.job(JSON.parse(JSON.stringify(old.id))).result(), { code: 'UNKNOWN_TOPIC' })
 })
 
 test('the sender learns why its job is a dead letter', async t => {

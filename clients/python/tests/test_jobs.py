@@ -26,6 +26,18 @@ def test_a_job_outlasts_a_timeout(node: Node, client: highwater.Client, topic: s
         assert other.result(job) == highwater.Result(b'{"quotient":3}', "application/json")
 
 
+def test_a_job_ends_with_its_topic(node: Node, client: highwater.Client, topic: str) -> None:
+    """A new topic of the same name has another job at the same offset."""
+    old = client.submit(topic, "math", "4", "key")
+    node.run("topic", "delete", topic, "--yes")
+    client.create_topic(topic, 3)
+    with testing.running(client.worker(topic, "math"), divide):
+        assert client.request(topic, "math", "6", "key").json() == {"quotient": 2}
+        with pytest.raises(highwater.HighwaterError, match="another topic named") as error:
+            client.result(highwater.Job(*old))
+    assert error.value.code == "UNKNOWN_TOPIC"
+
+
 def test_a_job_is_for_one_group(client: highwater.Client, topic: str) -> None:
     """An ack without a result is a success too."""
     job = client.submit(topic, "math", "4", headers={"highwater-queue": f"{topic}/other"})

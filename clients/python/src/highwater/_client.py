@@ -17,7 +17,7 @@ from highwater._reader import Start, read, replay
 from highwater._record import Data, Headers, Position, Record, Value, header_pairs, to_wire
 from highwater._subscription import consume
 from highwater._worker import AsyncWorker, is_inside_worker
-from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
+from highwater.v1 import admin_pb2, common_pb2, produce_pb2, queue_pb2
 
 _RECORD_BYTES_MAX = 17 << 20  # no topic allows more
 _QUEUE_HEADER = "highwater-queue"
@@ -121,7 +121,13 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         twice; with `may_repeat=False` that is an error instead.
         """
         _check_timeout(timeout)
-        records = produce_pb2.PlainRecords(records=[to_wire(value, key, headers)])
+        ack = await self._produce(topic, to_wire(value, key, headers), partition, timeout, may_repeat=may_repeat)
+        return Position(topic, ack.partition, ack.base_offset)
+
+    async def _produce(
+        self, topic: str, record: common_pb2.Record, partition: int | None, seconds: float, *, may_repeat: bool
+    ) -> produce_pb2.ProduceAck:
+        records = produce_pb2.PlainRecords(records=[record])
         request = produce_pb2.ProduceRequest(topic=topic, partition=partition, records=records)
         if (size := records.ByteSize()) > _RECORD_BYTES_MAX:
             # gRPC or the node would refuse the request for its own limit, which is not the one to change.
@@ -129,8 +135,8 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
             message = f"record of {size} bytes exceeds the limit of {limit} bytes (topic setting max.message.bytes)"
             raise HighwaterError(message, "BATCH_TOO_LARGE")
         kind = produce_pb2.ProduceResponse
-        answer = await self._connection.call(kind, request, seconds=timeout, may_repeat=may_repeat)
-        return Position(topic, answer.ack.partition, answer.ack.base_offset)
+        answer = await self._connection.call(kind, request, seconds=seconds, may_repeat=may_repeat)
+        return answer.ack
 
     def subscribe(
         self, *topics: str, group: str | None = None, from_start: bool | None = None
@@ -203,8 +209,8 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         pairs = [pair for pair in header_pairs(headers) if pair[0] != _QUEUE_HEADER]
         pairs.append((_QUEUE_HEADER, f"{topic}/{group}"))
         left = deadline - time.monotonic()
-        position = await self.publish(topic, value, key, headers=pairs, timeout=left, may_repeat=may_repeat)
-        return Job(topic, group, position.partition, position.offset)
+        ack = await self._produce(topic, to_wire(value, key, pairs), None, left, may_repeat=may_repeat)
+        return Job(topic, group, ack.partition, ack.base_offset, ack.topic_id)
 
     async def result(self, job: Job, *, timeout: float | None = 30) -> Result:
         """Wait until a worker has acked a job, and return its result. With `timeout=0`, ask only once.

@@ -31,6 +31,8 @@ class Job(NamedTuple):
     group: str
     partition: int
     offset: int
+    topic_id: str = ""
+    """Tells the job from one at the same offset of a later topic of the same name."""
 
     def __str__(self) -> str:
         return f"{self.topic}/{self.group}/{self.partition}/{self.offset}"

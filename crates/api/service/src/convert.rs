@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_broker::partition::{Acks, AppendAck, Position};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, Timestamp, limits};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, Timestamp, TopicId, limits};
 
 use super::error::{ApiError, Result};
 
@@ -33,7 +33,7 @@ pub(crate) fn wire_acks_of(acks: Acks) -> v1::Acks {
 }
 
 /// Converts an acknowledgement for the wire.
-pub(crate) fn wire_ack_of(partition: PartitionId, ack: &AppendAck) -> v1::ProduceAck {
+pub(crate) fn wire_ack_of(topic_id: Option<TopicId>, partition: PartitionId, ack: &AppendAck) -> v1::ProduceAck {
     v1::ProduceAck {
         partition: partition.get(),
         base_offset: ack.base_offset.map_or(-1, Offset::to_wire),
@@ -42,6 +42,7 @@ pub(crate) fn wire_ack_of(partition: PartitionId, ack: &AppendAck) -> v1::Produc
         duplicate: ack.duplicate,
         durability: wire_acks_of(ack.acks).into(),
         leader_epoch: ack.leader_epoch.get(),
+        topic_id: topic_id.map(|id| id.to_string()).unwrap_or_default(),
     }
 }
 

@@ -84,12 +84,13 @@ impl Service {
         let correlation = call.request.correlation;
         let (lane, batch) = self.check_batch(call.request).await;
         let mut span = self.span_of(&lane, &batch);
+        let topic_id = batch.as_ref().ok().map(|batch| batch.id.topic);
         let outcome = match batch {
             Ok(batch) => self.append(batch, call.permit, self.may_forward()).await,
             Err(error) => Err(error),
         };
         span.end(&outcome);
-        Ok(response(Answered { lane, correlation, outcome: Ok(outcome?) }))
+        Ok(response(Answered { lane, correlation, topic_id, outcome: Ok(outcome?) }))
     }
 
     /// Stores the batches of a stream, and answers each with an acknowledgement or an error.
@@ -127,6 +128,7 @@ impl Service {
         let correlation = request.correlation;
         let (lane, batch) = self.check_batch(request).await;
         let mut span = self.span_of(&lane, &batch);
+        let topic_id = batch.as_ref().ok().map(|batch| batch.id.topic);
         let ticket = match (batch, forwarder) {
             (Ok(batch), Some(forwarder)) => forwarder.append(batch, permit).await,
             (Ok(batch), None) => self.queue_batch(batch, permit).await.map(Pending::Local),
@@ -139,7 +141,7 @@ impl Service {
                 Err(error)
             }
         };
-        Ok((lane, Accepted { correlation, ticket }))
+        Ok((lane, Accepted { correlation, topic_id, ticket }))
     }
 
     fn span_of(&self, lane: &Lane, batch: &Result<CheckedBatch>) -> Publishing {
@@ -333,7 +335,7 @@ impl ProduceStream<'_> {
 
 fn response(answered: Answered<AppendAck>) -> v1::ProduceResponse {
     let result = match answered.outcome {
-        Ok(ack) => Outcome::Ack(wire_ack_of(answered.lane.partition, &ack)),
+        Ok(ack) => Outcome::Ack(wire_ack_of(answered.topic_id, answered.lane.partition, &ack)),
         Err(error) => Outcome::Error(error.to_message()),
     };
     v1::ProduceResponse { correlation: answered.correlation, result: Some(result) }

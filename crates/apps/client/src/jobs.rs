@@ -81,7 +81,7 @@ impl Jobs {
         let record = record.set_header(QUEUE, queue_address(&self.topic, &self.group));
         let stored = self.producer.send_and_wait(&self.topic, record).await.map_err(JobError::Submit)?;
         let offset = stored.offset.ok_or(JobError::OffsetUnknown)?;
-        Ok(self.job(stored.partition.get(), offset.get()))
+        Ok(self.job(stored.partition.get(), offset.get()).with_topic_id(stored.topic_id))
     }
 
     /// Submits a job and returns its result, both within the timeout.
@@ -116,7 +116,8 @@ impl Jobs {
         }
     }
 
-    /// Returns a job that was submitted earlier, possibly by another process. It sends no request.
+    /// Returns a job that was submitted earlier, possibly by another process. It sends no request. Add
+    /// [`Job::with_topic_id`] if the topic may have been deleted and created again since.
     #[must_use]
     pub fn job(&self, partition: u32, offset: u64) -> Job {
         let id = JobId {
@@ -124,6 +125,7 @@ impl Jobs {
             group: Arc::clone(&self.group),
             partition: PartitionId::new(partition),
             offset: Offset::ZERO.saturating_add(offset),
+            topic_id: None,
         };
         Job::new(self.client.clone(), id)
     }

@@ -132,5 +132,5 @@ pub use bytes::Bytes;
 pub use highwater_types::batch::{BatchError, Compression, HeaderName, RecordHeader};
 pub use highwater_types::{
     AccessRule, ErrorCode, LeaderEpoch, NodeId, Offset, OffsetRange, Operation, PartitionId, QuotaEntity, QuotaKind,
-    ResourceKind, Timestamp, TopicName, TopicNameError, limits,
+    ResourceKind, Timestamp, TopicId, TopicName, TopicNameError, limits,
 };

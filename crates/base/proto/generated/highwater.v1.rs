@@ -334,7 +334,7 @@ pub mod produce_response {
         Error(super::Error),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProduceAck {
     #[prost(uint32, tag = "1")]
     pub partition: u32,
@@ -355,6 +355,9 @@ pub struct ProduceAck {
     pub durability: i32,
     #[prost(int32, tag = "7")]
     pub leader_epoch: i32,
+    /// The id of the topic, which a later topic of the same name does not share. Empty from an older node.
+    #[prost(string, tag = "8")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InitProducerRequest {}
@@ -8626,6 +8629,10 @@ pub struct DescribeMessageRequest {
     /// How long to wait until the message is done or dead, in milliseconds, at most 30,000.
     #[prost(uint32, tag = "5")]
     pub wait_ms_max: u32,
+    /// The `topic_id` of the message's ProduceAck. If it is given, the call fails with UNKNOWN_TOPIC once that topic is
+    /// deleted, instead of describing the message at the same offset of a new topic.
+    #[prost(string, tag = "6")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeMessageResponse {

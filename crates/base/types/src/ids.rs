@@ -96,6 +96,14 @@ unique! {
     TopicId
 }
 
+impl FromStr for TopicId {
+    type Err = uuid::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Uuid::try_parse(text).map(Self)
+    }
+}
+
 unique! {
     /// Id of a cluster.
     ClusterId

@@ -262,7 +262,7 @@ async fn has_effect(grpc: &mut Grpc, step: Step, group: &str) -> Result<bool, Fa
         Step::Cancel => CANCELLED,
         Step::Fail | Step::Reject | Step::Redrive | Step::DropDead => WORKED,
     };
-    let request = v1::DescribeMessageRequest { topic, group, partition, offset: 0, wait_ms_max: 0 };
+    let request = v1::DescribeMessageRequest { topic, group, partition, ..Default::default() };
     let status = grpc.call(methods::DESCRIBE_MESSAGE, request).await?.status.unwrap_or_default();
     Ok(match step {
         Step::Reschedule => status.state() == v1::MessageState::Delayed,

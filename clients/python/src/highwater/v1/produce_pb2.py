@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from highwater.v1 import common_pb2 as highwater_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ahighwater/v1/produce.proto\x12\x0chighwater.v1\x1a\x19highwater/v1/common.proto\"\xfa\x01\n\x0eProduceRequest\x12\x13\n\x0b\x63orrelation\x18\x01 \x01(\x04\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x16\n\tpartition\x18\x03 \x01(\rH\x01\x88\x01\x01\x12 \n\x04\x61\x63ks\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Acks\x12\x0f\n\x05\x62\x61tch\x18\x05 \x01(\x0cH\x00\x12-\n\x07records\x18\x06 \x01(\x0b\x32\x1a.highwater.v1.PlainRecordsH\x00\x12\x17\n\x0fidempotency_key\x18\x07 \x01(\t\x12\x18\n\x10transactional_id\x18\x08 \x01(\tB\t\n\x07payloadB\x0c\n\n_partition\"5\n\x0cPlainRecords\x12%\n\x07records\x18\x01 \x03(\x0b\x32\x14.highwater.v1.Record\"\x7f\n\x0fProduceResponse\x12\x13\n\x0b\x63orrelation\x18\x01 \x01(\x04\x12\'\n\x03\x61\x63k\x18\x02 \x01(\x0b\x32\x18.highwater.v1.ProduceAckH\x00\x12$\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x13.highwater.v1.ErrorH\x00\x42\x08\n\x06result\"\xb1\x01\n\nProduceAck\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x13\n\x0b\x62\x61se_offset\x18\x02 \x01(\x03\x12\x14\n\x0ctimestamp_ms\x18\x03 \x01(\x03\x12\x14\n\x0crecord_count\x18\x04 \x01(\r\x12\x11\n\tduplicate\x18\x05 \x01(\x08\x12&\n\ndurability\x18\x06 \x01(\x0e\x32\x12.highwater.v1.Acks\x12\x14\n\x0cleader_epoch\x18\x07 \x01(\x05\"\x15\n\x13InitProducerRequest\"C\n\x14InitProducerResponse\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x32\x81\x02\n\x0eProduceService\x12P\n\rProduceStream\x12\x1c.highwater.v1.ProduceRequest\x1a\x1d.highwater.v1.ProduceResponse(\x01\x30\x01\x12\x46\n\x07Produce\x12\x1c.highwater.v1.ProduceRequest\x1a\x1d.highwater.v1.ProduceResponse\x12U\n\x0cInitProducer\x12!.highwater.v1.InitProducerRequest\x1a\".highwater.v1.InitProducerResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ahighwater/v1/produce.proto\x12\x0chighwater.v1\x1a\x19highwater/v1/common.proto\"\xfa\x01\n\x0eProduceRequest\x12\x13\n\x0b\x63orrelation\x18\x01 \x01(\x04\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x16\n\tpartition\x18\x03 \x01(\rH\x01\x88\x01\x01\x12 \n\x04\x61\x63ks\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Acks\x12\x0f\n\x05\x62\x61tch\x18\x05 \x01(\x0cH\x00\x12-\n\x07records\x18\x06 \x01(\x0b\x32\x1a.highwater.v1.PlainRecordsH\x00\x12\x17\n\x0fidempotency_key\x18\x07 \x01(\t\x12\x18\n\x10transactional_id\x18\x08 \x01(\tB\t\n\x07payloadB\x0c\n\n_partition\"5\n\x0cPlainRecords\x12%\n\x07records\x18\x01 \x03(\x0b\x32\x14.highwater.v1.Record\"\x7f\n\x0fProduceResponse\x12\x13\n\x0b\x63orrelation\x18\x01 \x01(\x04\x12\'\n\x03\x61\x63k\x18\x02 \x01(\x0b\x32\x18.highwater.v1.ProduceAckH\x00\x12$\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x13.highwater.v1.ErrorH\x00\x42\x08\n\x06result\"\xc3\x01\n\nProduceAck\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x13\n\x0b\x62\x61se_offset\x18\x02 \x01(\x03\x12\x14\n\x0ctimestamp_ms\x18\x03 \x01(\x03\x12\x14\n\x0crecord_count\x18\x04 \x01(\r\x12\x11\n\tduplicate\x18\x05 \x01(\x08\x12&\n\ndurability\x18\x06 \x01(\x0e\x32\x12.highwater.v1.Acks\x12\x14\n\x0cleader_epoch\x18\x07 \x01(\x05\x12\x10\n\x08topic_id\x18\x08 \x01(\t\"\x15\n\x13InitProducerRequest\"C\n\x14InitProducerResponse\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x32\x81\x02\n\x0eProduceService\x12P\n\rProduceStream\x12\x1c.highwater.v1.ProduceRequest\x1a\x1d.highwater.v1.ProduceResponse(\x01\x30\x01\x12\x46\n\x07Produce\x12\x1c.highwater.v1.ProduceRequest\x1a\x1d.highwater.v1.ProduceResponse\x12U\n\x0cInitProducer\x12!.highwater.v1.InitProducerRequest\x1a\".highwater.v1.InitProducerResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,11 +39,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PRODUCERESPONSE']._serialized_start=379
   _globals['_PRODUCERESPONSE']._serialized_end=506
   _globals['_PRODUCEACK']._serialized_start=509
-  _globals['_PRODUCEACK']._serialized_end=686
-  _globals['_INITPRODUCERREQUEST']._serialized_start=688
-  _globals['_INITPRODUCERREQUEST']._serialized_end=709
-  _globals['_INITPRODUCERRESPONSE']._serialized_start=711
-  _globals['_INITPRODUCERRESPONSE']._serialized_end=778
-  _globals['_PRODUCESERVICE']._serialized_start=781
-  _globals['_PRODUCESERVICE']._serialized_end=1038
+  _globals['_PRODUCEACK']._serialized_end=704
+  _globals['_INITPRODUCERREQUEST']._serialized_start=706
+  _globals['_INITPRODUCERREQUEST']._serialized_end=727
+  _globals['_INITPRODUCERRESPONSE']._serialized_start=729
+  _globals['_INITPRODUCERRESPONSE']._serialized_end=796
+  _globals['_PRODUCESERVICE']._serialized_start=799
+  _globals['_PRODUCESERVICE']._serialized_end=1056
 # @@protoc_insertion_point(module_scope)

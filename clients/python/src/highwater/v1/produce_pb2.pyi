@@ -43,7 +43,7 @@ class ProduceResponse(_message.Message):
     def __init__(self, correlation: _Optional[int] = ..., ack: _Optional[_Union[ProduceAck, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
 
 class ProduceAck(_message.Message):
-    __slots__ = ("partition", "base_offset", "timestamp_ms", "record_count", "duplicate", "durability", "leader_epoch")
+    __slots__ = ("partition", "base_offset", "timestamp_ms", "record_count", "duplicate", "durability", "leader_epoch", "topic_id")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     BASE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
@@ -51,6 +51,7 @@ class ProduceAck(_message.Message):
     DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     DURABILITY_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     partition: int
     base_offset: int
     timestamp_ms: int
@@ -58,7 +59,8 @@ class ProduceAck(_message.Message):
     duplicate: bool
     durability: _common_pb2.Acks
     leader_epoch: int
-    def __init__(self, partition: _Optional[int] = ..., base_offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., record_count: _Optional[int] = ..., duplicate: bool = ..., durability: _Optional[_Union[_common_pb2.Acks, str]] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+    topic_id: str
+    def __init__(self, partition: _Optional[int] = ..., base_offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., record_count: _Optional[int] = ..., duplicate: bool = ..., durability: _Optional[_Union[_common_pb2.Acks, str]] = ..., leader_epoch: _Optional[int] = ..., topic_id: _Optional[str] = ...) -> None: ...
 
 class InitProducerRequest(_message.Message):
     __slots__ = ()

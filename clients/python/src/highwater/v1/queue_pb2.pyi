@@ -948,18 +948,20 @@ class LocatedStatus(_message.Message):
     def __init__(self, group: _Optional[str] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
 
 class DescribeMessageRequest(_message.Message):
-    __slots__ = ("topic", "group", "partition", "offset", "wait_ms_max")
+    __slots__ = ("topic", "group", "partition", "offset", "wait_ms_max", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_MAX_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     partition: int
     offset: int
     wait_ms_max: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., wait_ms_max: _Optional[int] = ...) -> None: ...
+    topic_id: str
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., wait_ms_max: _Optional[int] = ..., topic_id: _Optional[str] = ...) -> None: ...
 
 class DescribeMessageResponse(_message.Message):
     __slots__ = ("status", "result")

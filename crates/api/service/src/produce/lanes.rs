@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use highwater_types::PartitionId;
+use highwater_types::{PartitionId, TopicId};
 
 use crate::error::{ApiError, Result};
 
@@ -28,6 +28,8 @@ pub(super) struct Lane {
 pub(super) struct Accepted<T> {
     /// The client's number for the request.
     pub(super) correlation: u64,
+    /// The topic that had the lane's name; `None` if the request failed its checks.
+    pub(super) topic_id: Option<TopicId>,
     /// The ticket, or the error.
     pub(super) ticket: Result<T>,
 }
@@ -37,6 +39,7 @@ pub(super) struct Accepted<T> {
 pub(super) struct Answered<A> {
     pub(super) lane: Lane,
     pub(super) correlation: u64,
+    pub(super) topic_id: Option<TopicId>,
     pub(super) outcome: Result<A>,
 }
 
@@ -109,7 +112,9 @@ where
             None => return Poll::Pending,
         };
         match (self.lane.take(), self.accepted.take()) {
-            (Some(lane), Some(accepted)) => Poll::Ready(Answered { lane, correlation: accepted.correlation, outcome }),
+            (Some(lane), Some(Accepted { correlation, topic_id, .. })) => {
+                Poll::Ready(Answered { lane, correlation, topic_id, outcome })
+            }
             _ => Poll::Pending,
         }
     }
@@ -150,7 +155,7 @@ mod tests {
 
         fn push(&mut self, partition: u32, ticket: Result<Ticket>) {
             self.correlation += 1;
-            self.lanes.push(lane(partition), Accepted { correlation: self.correlation, ticket });
+            self.lanes.push(lane(partition), Accepted { correlation: self.correlation, topic_id: None, ticket });
         }
 
         fn send(&mut self, partition: u32) -> oneshot::Sender<u64> {

@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use futures_util::stream::{self, StreamExt};
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{ErrorCode, TopicName, partitioner};
+use highwater_types::{ErrorCode, TopicId, TopicName, partitioner};
 use ring::digest::{SHA256, digest};
 
 use super::{ProduceCall, outcome_of, plain};
@@ -35,6 +35,7 @@ pub struct Publish {
 /// The place of a stored message.
 #[derive(Clone, Copy, Debug)]
 pub struct Published {
+    pub topic_id: TopicId,
     pub partition: u32,
     pub offset: u64,
     /// True if an earlier request with the same idempotency key stored it.
@@ -78,7 +79,7 @@ impl Service {
                 Ok((places, ProduceCall { request, permit }))
             };
             let batches = batches.into_iter().enumerate().map(call).collect::<Result<_>>()?;
-            calls.push(Box::pin(self.publish_in_order(partition, batches)));
+            calls.push(Box::pin(self.publish_in_order(topic.id, partition, batches)));
         }
         drop(permit);
         let mut outcomes = stream::iter(calls).buffer_unordered(PARTITIONS_AT_ONCE).concat().await;
@@ -88,6 +89,7 @@ impl Service {
 
     async fn publish_in_order(
         &self,
+        topic_id: TopicId,
         partition: u32,
         batches: Vec<(Vec<usize>, ProduceCall)>,
     ) -> Vec<(usize, Result<Published>)> {
@@ -101,6 +103,7 @@ impl Service {
             is_held_up = ack.as_ref().is_err_and(|error| error.code.is_retryable());
             outcomes.extend((0..).zip(places).map(|(delta, place)| {
                 let published = ack.clone().map(|ack| Published {
+                    topic_id,
                     partition,
                     offset: ack.base_offset.unwrap_or_default().get() + delta,
                     is_duplicate: ack.duplicate,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Offset, PartitionId};
+use highwater_types::{ErrorCode, Offset, PartitionId, TopicId};
 
 use super::error::JobError;
 use crate::admin::{DeathCause, MessageState, MessageStatus};
@@ -34,6 +34,8 @@ pub struct JobId {
     pub partition: PartitionId,
     /// The offset.
     pub offset: Offset,
+    /// The id of the topic, which tells the job from one at the same offset of a later topic of the same name.
+    pub topic_id: Option<TopicId>,
 }
 
 impl fmt::Display for JobId {
@@ -74,6 +76,14 @@ impl Job {
     #[must_use]
     pub fn id(&self) -> &JobId {
         &self.id
+    }
+
+    /// Ties a job from [`Jobs::job`](crate::Jobs::job) to the [`topic_id`](JobId::topic_id) that it was submitted with.
+    /// Once that topic is deleted, [`result`](Self::result) then fails, even if a new topic has the same name.
+    #[must_use]
+    pub const fn with_topic_id(mut self, topic_id: Option<TopicId>) -> Self {
+        self.id.topic_id = topic_id;
+        self
     }
 
     /// Returns the current state and the failed attempts, without waiting for the end of the job.
@@ -158,6 +168,7 @@ impl Job {
             partition: self.id.partition.get(),
             offset: self.id.offset.to_wire(),
             wait_ms_max: millis_u32(wait),
+            topic_id: self.id.topic_id.map(|id| id.to_string()).unwrap_or_default(),
         };
         let shared = &self.client.shared;
         let answer =

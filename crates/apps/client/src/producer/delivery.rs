@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use highwater_types::{Offset, PartitionId, Timestamp, TopicName};
+use highwater_types::{Offset, PartitionId, Timestamp, TopicId, TopicName};
 use tokio::sync::Semaphore;
 
 use super::error::ProduceError;
@@ -21,6 +21,8 @@ use crate::topic_partition::TopicPartitionName;
 pub struct RecordMetadata {
     /// The topic.
     pub topic: TopicName,
+    /// The id of the topic, which a later topic of the same name does not share. `None` if the node has not told it.
+    pub topic_id: Option<TopicId>,
     /// The partition.
     pub partition: PartitionId,
     /// The offset. `None` with [`Acks::None`](crate::Acks), and for a record that was resent so late that the server
@@ -56,6 +58,7 @@ pub struct Delivery {
 #[derive(Debug)]
 pub(super) struct BatchState {
     name: TopicPartitionName,
+    topic_id: OnceLock<TopicId>,
     settled: OnceLock<Result<Option<Offset>, ProduceError>>,
     /// At most one for each record of the batch.
     wakers: Mutex<Vec<Waker>>,
@@ -98,6 +101,7 @@ impl Future for Delivery {
         let Some(result) = batch.settled.get() else { return Poll::Pending };
         Poll::Ready(result.clone().map(|base| RecordMetadata {
             topic: batch.name.topic.clone(),
+            topic_id: batch.topic_id.get().copied(),
             partition: batch.name.partition,
             offset: base.map(|base| base.saturating_add(u64::from(this.index))),
             timestamp: this.timestamp,
@@ -116,7 +120,12 @@ pub(super) struct Promise {
 
 impl Promise {
     pub(super) fn new(name: &TopicPartitionName, memory: &Arc<MemoryLimit>) -> Self {
-        let state = BatchState { name: name.clone(), settled: OnceLock::new(), wakers: Mutex::default() };
+        let state = BatchState {
+            name: name.clone(),
+            topic_id: OnceLock::new(),
+            settled: OnceLock::new(),
+            wakers: Mutex::default(),
+        };
         Self { state: Arc::new(state), memory: Arc::clone(memory), memory_bytes: 0, spans: BatchSpans::default() }
     }
 
@@ -141,6 +150,11 @@ impl Promise {
 
     pub(super) fn name(&self) -> &TopicPartitionName {
         &self.state.name
+    }
+
+    /// Notes which topic has acknowledged the batch.
+    pub(super) fn note_topic_id(&self, id: TopicId) {
+        self.state.topic_id.get_or_init(|| id);
     }
 
     /// Reports the result to all records of the batch, and releases their memory.

@@ -249,6 +249,9 @@ impl Sender {
         let result = match response.result {
             Some(Answer::Ack(ack)) => {
                 self.locator.on_success();
+                if let Ok(id) = ack.topic_id.parse() {
+                    self.window.note_topic_id(response.correlation, id);
+                }
                 Ok(Offset::from_wire(ack.base_offset))
             }
             Some(Answer::Error(error)) => Err(ServerError::from_wire(error)),

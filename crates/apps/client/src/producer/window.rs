@@ -29,7 +29,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_types::{ErrorCode, Offset, Sequence};
+use highwater_types::{ErrorCode, Offset, Sequence, TopicId};
 
 use super::accumulator::ProducerBatch;
 use super::error::ProduceError;
@@ -180,6 +180,15 @@ impl Window {
         self.next_correlation += 1;
         entry.state = EntryState::InFlight { correlation, since: now };
         Some((correlation, entry.batch.clone()))
+    }
+
+    /// Notes the topic that has acknowledged a request. It is called before [`Self::on_answer`].
+    pub(super) fn note_topic_id(&self, answered: u64, id: TopicId) {
+        let is_answered =
+            |entry: &&Entry| matches!(entry.state, EntryState::InFlight { correlation, .. } if correlation == answered);
+        if let Some(entry) = self.entries.iter().find(is_answered) {
+            entry.promise.note_topic_id(id);
+        }
     }
 
     /// Processes the answer to the oldest request in flight.

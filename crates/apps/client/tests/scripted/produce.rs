@@ -131,6 +131,7 @@ fn store(state: &Shared, request: &v1::ProduceRequest) -> Outcome {
             duplicate: stored.duplicate,
             durability: request.acks,
             leader_epoch: 1,
+            topic_id: String::new(),
         }),
         Err((code, message)) => Outcome::Error(error(code, &message)),
     }

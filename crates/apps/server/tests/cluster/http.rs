@@ -64,7 +64,7 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
         let submit = async |http: &Http, key: u8| {
             http.with("idempotency-key", key).post("/v1/queues/orders/pdf/jobs", key).await
         };
-        submit(&http(&cluster, 1), 1).await.is(202);
+        let topic_id = submit(&http(&cluster, 1), 1).await.is(202)["topic_id"].clone();
         let topic = http(&cluster, 1).get("/v1/topics/orders").await.is(200);
         let leader = cluster.number_of(node(topic["partitions"][0]["leader"].as_u64().unwrap())).unwrap();
         let [one, other] = [0, 1].map(|step| http(&cluster, (leader + step) % 3 + 1));
@@ -88,7 +88,8 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
         until("a new job is accepted", async || submit(&other, 2).await.status == 202).await;
         assert_eq!(
             submit(&other, 1).await.is(202),
-            json!({"location": "/v1/jobs/orders/pdf/0/0", "partition": 0, "offset": 0, "duplicate": true})
+            json!({"location": "/v1/jobs/orders/pdf/0/0", "partition": 0, "offset": 0, "duplicate": true,
+                "topic_id": topic_id})
         );
         assert_eq!(one.get("/v1/jobs/orders/pdf/0/0").await.is(200), json!({"state": "done", "result": 7}));
         assert_eq!(event_lines(&Http::finish(events).await.text, "id"), ["0:0", "0:1", "0:2", "0:3"]);

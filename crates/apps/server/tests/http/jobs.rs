@@ -30,6 +30,24 @@ async fn state(http: &Http, job: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_id_of_its_topic_tells_a_job_from_one_in_a_new_topic() {
+    let fixture = Fixture::new().await;
+    let http = fixture.http();
+    let admin = fixture.client().await.admin();
+    let address =
+        |job: Value| format!("{}?topic_id={}", job["location"].as_str().unwrap(), job["topic_id"].as_str().unwrap());
+    let jobs = format!("{QUEUE}/jobs?partition=0");
+    let old = address(http.post(&jobs, "1").await.is(202));
+    assert_eq!(state(&http, &old).await, "waiting");
+    admin.delete_topic("orders").await.unwrap();
+    http.post("/v1/topics", json!({"name": "orders"})).await.is(201);
+    let new = address(http.post(&jobs, "2").await.is(202));
+    assert_eq!(state(&http, &new).await, "waiting");
+    http.get(&old).await.is(404);
+    http.get(&format!("{new}x")).await.is(400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_an_acked_job_is_done() {
     let fixture = Fixture::new().await;
     let (http, admin) = (fixture.http(), fixture.client().await.admin());

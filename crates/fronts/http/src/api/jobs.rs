@@ -26,6 +26,8 @@ struct Accepted {
     location: String,
     #[serde(flatten)]
     stored: Stored,
+    /// The value for the parameter `topic_id` of the job's status.
+    topic_id: String,
 }
 
 /// Publishes the body as a job for a queue group, which is created if it is missing. The topic's other queue groups skip it.
@@ -52,7 +54,8 @@ pub(super) async fn submit_job(
     let location = format!("/v1/jobs/{topic}/{group}/{}/{}", published.partition, published.offset);
     let headers = [(header::LOCATION, location.clone())];
     let location = format!("{}{location}", client.path_prefix);
-    Ok((StatusCode::ACCEPTED, headers, Json(Accepted { location, stored: published.into() })).into_response())
+    let accepted = Accepted { location, stored: published.into(), topic_id: published.topic_id.to_string() };
+    Ok((StatusCode::ACCEPTED, headers, Json(accepted)).into_response())
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -69,6 +72,9 @@ pub(super) struct JobPath {
 pub(super) struct JobOptions {
     /// How long to wait until the job has ended or is dead, up to `30s`.
     wait: Option<Period>,
+    /// The `topic_id` that was returned with the job. The answer is then 404 if that topic has been deleted, even if a
+    /// new topic has its name.
+    topic_id: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -117,7 +123,9 @@ pub(super) async fn describe_job(
     Query(options): Query<JobOptions>,
 ) -> Result<Response> {
     let JobPath { topic, group, partition, offset } = job;
-    let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max: wait_ms(options.wait)? };
+    let wait_ms_max = wait_ms(options.wait)?;
+    let topic_id = options.topic_id.unwrap_or_default();
+    let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max, topic_id };
     let answer = client.describe_message(request).await?;
     let status = answer.status.unwrap_or_default();
     let (state, not_before_ms) = match status.state() {

@@ -61,7 +61,7 @@ pub(super) struct Stored {
 }
 
 impl From<Published> for Stored {
-    fn from(Published { partition, offset, is_duplicate }: Published) -> Self {
+    fn from(Published { partition, offset, is_duplicate, .. }: Published) -> Self {
         Self { partition, offset, duplicate: is_duplicate }
     }
 }
