@@ -53,7 +53,7 @@ pub(crate) enum MirrorVerb {
     Resume {
         #[command(flatten)]
         selection: Selection,
-        /// Skip the records that the source has deleted meanwhile
+        /// Skip the records that the source has deleted, or deletes within the next minute
         #[arg(long)]
         accept_loss: bool,
     },

@@ -84,6 +84,17 @@ fn a_mirror_needs_all_nodes_to_be_upgraded() {
 }
 
 #[test]
+fn a_pause_ends_the_time_in_which_lost_records_are_skipped() {
+    let (mut cluster, _) = copying(false);
+    let skips_until = |cluster: &Cluster| cluster.image.mirrored_topics("old").next().unwrap().1.skips_until;
+    cluster.run(steer(Action::Resume, true)).unwrap();
+    let accepted = skips_until(&cluster);
+    cluster.run(steer(Action::Pause, false)).unwrap();
+    cluster.run(steer(Action::Resume, false)).unwrap();
+    assert!(skips_until(&cluster).plus_ms(60_000) <= accepted);
+}
+
+#[test]
 fn a_failure_cancels_a_promotion_and_a_closed_topic_is_never_copied_again() {
     let (mut cluster, [a, b]) = copying(false);
     let close = || of_mirror(MirrorCommand::Close { topics: vec![a, b] });

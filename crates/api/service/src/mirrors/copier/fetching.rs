@@ -354,7 +354,7 @@ async fn fetch(
 
 /// Decides about a cursor that lay outside the partition of the source; `None` if it no longer does.
 fn move_into_range(
-    Wanted { cursor, needed_from, .. }: Wanted,
+    Wanted { place, cursor, needed_from, rules, .. }: Wanted,
     start: Offset,
     end: Offset,
 ) -> Option<Result<Brought, Setback>> {
@@ -368,6 +368,10 @@ fn move_into_range(
     } else if lacking < start {
         format!("the source has deleted the offsets {lacking} to {} before they were copied", start.saturating_sub(1))
     } else {
+        if rules.skips_unusable && cursor.from.max(next) < start {
+            let Place { topic, partition, .. } = place;
+            tracing::warn!(topic, partition, from = %next, to = %start, "the mirror skips records that the source has deleted");
+        }
         return (cursor.from < start).then_some(Ok(Brought::nothing(Cursor { from: start, check: None, ..cursor })));
     };
     Some(Err(Setback::Final(Stop { reason, is_skippable: next <= end })))

@@ -124,7 +124,8 @@ impl Positions {
         self.0.iter().filter(|(_, group)| group.repeats > 0 && !group.has_moved).map(|(name, group)| {
             let reason = format!(
                 "it gets up to {} again, because they lie behind an unfinished one, or the login lacks ClusterAction; to \
-                 avoid that, let it finish all records at the source",
+                 avoid that, let it finish all records at the source. The number includes aborted records, which it \
+                 does not get",
                 count(group.repeats, "finished record")
             );
             omission("group", name, reason)

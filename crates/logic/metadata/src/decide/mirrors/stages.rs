@@ -66,7 +66,11 @@ fn steered(topic: &Topic, copy: &Mirrored, steering: &Steering, context: &Contex
     // Programs delete queues and streams as they run.
     let is_deleted_queue = topic.settings.frees_records() && copy.failure == DELETED_AT_SOURCE;
     match steering.action {
-        Action::Pause if !is_failed => next.stage = Stage::Paused,
+        Action::Pause if !is_failed => {
+            next.stage = Stage::Paused;
+            // Nobody has accepted the loss of what the source deletes during the pause.
+            next.skips_until = next.skips_until.min(context.now);
+        }
         Action::Pause | Action::Cancel => {}
         Action::Resume => {
             (next.stage, next.failure, next.is_skippable) = (Stage::Copying, String::new(), false);
