@@ -24,4 +24,4 @@ pub(crate) const KEY_BYTES_MAX: usize = 1_024;
 pub(crate) const READ_STREAMS_MAX: usize = 1_000;
 /// The size of the answer that the streams of a read share.
 pub(crate) const READ_BYTES: usize = 16 << 20;
-pub(crate) const DATABASES: i64 = 16;
+pub(crate) const DATABASES: i64 = highwater_service::streams::DATABASES as i64;

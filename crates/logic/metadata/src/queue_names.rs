@@ -27,6 +27,8 @@ pub const OF_VALUES: &str = " values";
 pub const OF_PARTITION: &str = "highwater:";
 /// The name of the default exchange in permissions.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
+/// The number of databases that a client of Redis can select.
+pub const DATABASES: u8 = 16;
 /// A dot that does not end the name of a virtual host or of a database.
 const ESCAPED_DOT: &str = "%2E";
 
@@ -111,9 +113,25 @@ pub(crate) fn topics_of(known: &str, is_prefix: bool) -> [String; 2] {
     [topic(&vhost.replace(ESCAPED_DOT, "."), queue), topic(DEFAULT_VHOST, &stream)]
 }
 
-/// Reads the `%20` and the like in a rule, or in the name of a stream or its group. An escaped dot stays, and so do bytes
-/// that are no UTF-8.
+/// Reads the `%20` and the like in a rule, or in the name of a stream or its group. Bytes that are no UTF-8 stay
+/// escaped, and so does a dot, unless it follows a `dbN` that is the prefix of no database.
 pub fn unescaped(text: &str) -> Cow<'_, str> {
+    match split_database(text) {
+        Some((number, rest)) if !(1..DATABASES).any(|database| database.to_string() == number) => {
+            format!("db{number}.{}", with_escaped_dots(rest)).into()
+        }
+        _ => with_escaped_dots(text),
+    }
+}
+
+/// Splits a key of database 0 that begins like the name of one in another database into the digits and the rest.
+fn split_database(name: &str) -> Option<(&str, &str)> {
+    let (number, rest) = name.strip_prefix("db")?.split_once(ESCAPED_DOT)?;
+    let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then_some((number, rest))
+}
+
+fn with_escaped_dots(text: &str) -> Cow<'_, str> {
     let Some((start, rest)) = text.split_once('%') else { return text.into() };
     let mut bytes = start.as_bytes().to_vec();
     for part in rest.split('%') {
@@ -150,9 +168,13 @@ fn split_scope(name: &str) -> (&str, &str) {
     if let Some(rest) = name.strip_prefix(RESERVED_PREFIX) {
         return rest.split_once('.').unwrap_or((rest, ""));
     }
-    let Some((start, rest)) = name.split_once(ESCAPED_DOT) else { return ("", name) };
-    let is_database = start.strip_prefix("db").is_some_and(|number| number.parse::<u64>().is_ok());
-    if is_database { (start, rest) } else { ("", name) }
+    // Only keys have a database.
+    split_database(name).filter(|_| !has_suffix(name)).unwrap_or(("", name))
+}
+
+/// Returns whether a rule writes the virtual host `/` as it would write another one.
+pub(crate) fn spells_out_default_vhost(name: &str) -> bool {
+    split_vhost(name).is_some_and(|(vhost, _)| unescaped(vhost) == DEFAULT_VHOST)
 }
 
 /// Returns a name of any bytes as users write it in rules.

@@ -118,6 +118,27 @@ fn a_rule_about_a_known_name_holds_for_its_topic() {
 }
 
 #[test]
+fn a_key_that_only_looks_as_if_it_had_a_database_needs_no_escape() {
+    for number in ["0", "01", "16", "2024"] {
+        let stored = format!("db{number}%2Esales");
+        let topic = of_queue("/", &stored);
+        for name in [format!("db{number}.sales"), format!("db{number}.*"), stored.clone()] {
+            decides(&name, &[stream(&stored)], &Access::topic(Read, &topic));
+        }
+    }
+    let cluster = after([stream("db15%2Esales"), add(rule(All, "db15.sales"))]);
+    assert!(!cluster.may(&Access::topic(Read, &of_queue("/", "db15%2Esales"))), "that is a key of database 15");
+}
+
+#[test]
+fn an_escape_allows_only_the_character_that_it_stands_for() {
+    let cluster = after([add(rule(All, "a%2A"))]);
+    assert!(cluster.may_write(Thing::Queue, "/", "a*"));
+    assert!(!cluster.may_write(Thing::Queue, "/", "a%2A"));
+    decides("a%252A", &[], &Access::within(Write, Thing::Queue, "/", "a%2A"));
+}
+
+#[test]
 fn a_rule_that_can_never_match_is_refused() {
     let mut cluster = after([]);
     cluster.refuses(add(rule(Read, "*.dlq")), "only at the end");
@@ -127,6 +148,10 @@ fn a_rule_that_can_never_match_is_refused() {
     cluster.refuses(add(AccessRule { user: "role:*".into(), ..rule(Read, "a") }), "no wildcard");
     for name in ["w%2Ex", "pay%2e*", "a%2Db", "/%41*", "amq.shop.a%2Eb", "amq.shop%2eeu.a", "db1%2Ea%2Eb"] {
         cluster.refuses(add(rule(Read, name)), "as they are");
+    }
+    cluster.refuses(add(rule(Read, "db1%2En:channel")), "as they are");
+    for name in ["amq./.orders", "amq.%2F.orders", "amq./.*"] {
+        cluster.refuses(add(rule(Read, name)), "have no prefix");
     }
     for name in ["db1%2Ex", "/db1%2E*", "amq.shop%2E*", "w%252Ex", "100%"] {
         cluster.run(add(rule(Read, name))).unwrap();

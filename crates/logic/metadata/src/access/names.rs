@@ -67,8 +67,7 @@ impl<'a> OtherNames<'a> {
         {
             return false;
         }
-        let covers = |text: &str| is_about(text, rule.is_prefix, known, access.is_prefix);
-        text_for(rule, access).is_some_and(|text| covers(text) || covers(&unescaped(text)))
+        text_for(rule, access).is_some_and(|text| is_about(&unescaped(text), rule.is_prefix, known, access.is_prefix))
     }
 
     /// Returns whether a rule is about anything that these names stand for.

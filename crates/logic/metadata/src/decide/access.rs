@@ -9,7 +9,9 @@ use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
-use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_needless_escape, has_suffix, of_prefix};
+use crate::queue_names::{
+    OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_needless_escape, has_suffix, of_prefix, spells_out_default_vhost,
+};
 use crate::record::MetadataRecord;
 use crate::user::User;
 
@@ -77,6 +79,9 @@ fn never_matches(rule: &AccessRule) -> Option<&'static str> {
             "write letters, digits, '-', '_' and '.' as they are; %2E is only for a dot in the name of a virtual host, or \
              after the dbN of a key. Write a '%' that is part of the name as %25",
         );
+    }
+    if rule.resource == ResourceKind::Topic && spells_out_default_vhost(&rule.name) {
+        return Some("the queues and exchanges of the virtual host '/' have no prefix; leave out 'amq./.'");
     }
     let role = rule.user.strip_prefix(ROLE_PREFIX);
     if role == Some(ANY) {
