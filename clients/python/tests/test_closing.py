@@ -68,6 +68,28 @@ def test_a_signal_stops_every_worker(node: Node, client: highwater.Client, topic
     run(script, node, topic)
 
 
+FORKED_CHILD = """
+import os
+def handle(_):
+    if (child := os.fork()) == 0:
+        os._exit(signal.getsignal(signal.SIGTERM) != signal.SIG_DFL)
+    print(os.waitpid(child, 0)[1])
+    worker.stop()
+worker = highwater.Client(address).worker(topic, "a")
+worker.run(handle)
+"""
+
+
+def test_a_forked_child_ends_at_sigterm(
+    node: Node, client: highwater.Client, topic: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has no worker that the parent's signal handler could stop."""
+    monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")  # gRPC's own threads can abort in a child
+    monkeypatch.setenv("PYTHONWARNINGS", "ignore::DeprecationWarning")  # for a fork beside threads
+    client.publish(topic, "x")
+    assert run(FORKED_CHILD, node, topic) == "0\n"
+
+
 async def test_closing_after_break_commits_and_leaves(node: Node, client: highwater.Client, topic: str) -> None:
     """Python closes an abandoned asynchronous generator only later."""
     fill(client, topic)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import threading
 import time
@@ -33,7 +34,7 @@ class _Signals:
                     stop()
                 yield
         finally:
-            del self._stops[key]
+            self._stops.pop(key, None)
 
     @contextlib.contextmanager
     def _caught(self) -> Iterator[None]:
@@ -51,6 +52,13 @@ class _Signals:
                 self._usual.close()
                 self._taken_at = None
 
+    def forget_workers(self) -> None:
+        """Give the signals their usual effect in a forked process, which has none of the workers."""
+        self._usual.close()
+        self._stops.clear()
+        self._in_main_thread = 0
+        self._taken_at = None
+
     def _on_signal(self, number: int, _frame: object) -> None:
         if self._taken_at is None:
             self._taken_at = time.monotonic()
@@ -61,4 +69,7 @@ class _Signals:
             signal.raise_signal(number)
 
 
-stopped_by_signals = _Signals().stopping
+_signals = _Signals()
+stopped_by_signals = _signals.stopping
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_signals.forget_workers)
