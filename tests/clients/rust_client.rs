@@ -8,8 +8,8 @@ use futures_util::future::try_join_all;
 use futures_util::{SinkExt, TryStreamExt};
 use highwater_client::{
     AccessRule, Client, DeathCause, ErrorCode, JobError, Json, MessageOutcome, MessageState, NewTopic, Operation,
-    Outcome, PartitionId, QueueBackoff, QueueMessage, QueueSettings, QueueStart, ReadRecord, ReaderBuilder, Record,
-    ResourceKind, Timestamp, TopicChange, service_handler, typed,
+    OutOfRange, Outcome, PartitionId, QueueBackoff, QueueMessage, QueueSettings, QueueStart, ReadRecord, ReaderBuilder,
+    Record, ResourceKind, Timestamp, TopicChange, service_handler, typed,
 };
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
@@ -110,8 +110,31 @@ async fn a_job_of_a_deleted_topic_does_not_get_the_result_of_another() {
     let stored = old.id().topic_id.unwrap().to_string();
     for job in [old, jobs.job(0, 0).with_topic_id(stored.parse().ok())] {
         let error = job.result(TIMEOUT).await.unwrap_err();
-        assert!(error.to_string().contains("another topic named 'sums'"), "{error}");
+        assert!(error.to_string().contains("was deleted"), "{error}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_skips_no_record_of_a_topic_that_was_created_again() {
+    let (_cluster, client) = start(1).await;
+    let write = async |value| {
+        let record = Record::new(value).partition(PartitionId::new(0));
+        client.producer().build().send_and_wait("sums", record).await.unwrap();
+    };
+    write("old").await;
+    let open = |policy| client.reader().topic("sums").partition(0).from(0).on_out_of_range(policy).build();
+    let mut strict = open(OutOfRange::Error).await.unwrap();
+    let mut lenient = open(OutOfRange::Earliest).await.unwrap();
+    for reader in [&mut strict, &mut lenient] {
+        assert_eq!(reader.try_next().await.unwrap().unwrap().value.unwrap(), "old");
+    }
+    client.admin().delete_topic("sums").await.unwrap();
+    client.admin().create_topic(NewTopic::new("sums").partitions(1)).await.unwrap();
+    write("first").await;
+    write("second").await;
+    let error = strict.try_next().await.unwrap_err();
+    assert_eq!(error.code(), Some(ErrorCode::UnknownTopic), "{error}");
+    assert_eq!(lenient.try_next().await.unwrap().unwrap().value.unwrap(), "first");
 }
 
 #[tokio::test(flavor = "multi_thread")]

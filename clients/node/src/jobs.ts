@@ -40,6 +40,7 @@ export class Job<R = unknown> {
   readonly #connection: Connection
 
   constructor(connection: Connection, id: JobId) {
+    checkId(id)
     this.#connection = connection
     this.id = id
   }
@@ -55,6 +56,15 @@ export class Job<R = unknown> {
       throw aboutJob(this.id, error)
     }
   }
+}
+
+/** A missing or misspelled field would name another job. */
+function checkId(id: JobId): void {
+  const { topic: _topic, group: _group, partition, offset, topicId = '', ...unknown } = id
+  refuseUnknown(unknown, "a job's id")
+  checkInteger('partition', partition ?? Number.NaN, 0)
+  checkInteger('offset', offset ?? Number.NaN, 0)
+  if (typeof topicId !== 'string') throw new TypeError("the topicId of a job's id must be a string")
 }
 
 export class Submitter {

@@ -91,6 +91,8 @@ class Reader {
   readonly #wakeup = new Wakeup()
   #tasks = 0
   #failure: unknown
+  /** The topic to which the offsets belong; empty until a node has told it. */
+  #topicId = ''
 
   constructor(connection: Connection, topic: string, follows: boolean, signal: AbortSignal) {
     this.#connection = connection
@@ -143,6 +145,7 @@ class Reader {
   async #read(partition: number, offset: bigint, end: number): Promise<void> {
     const request = {
       topic: this.#topic,
+      topicId: this.#topicId,
       partition,
       from: toWire(Number(offset)),
       form: Form.RECORDS,
@@ -150,6 +153,7 @@ class Reader {
       waitMsMax: offset < end ? LONG_POLL_MS : 0,
     }
     const answer = await this.#connection.call(ReadService.method.read, request, this.#options)
+    this.#topicId ||= answer.topicId
     this.#answers.push({ partition, end, answer })
   }
 

@@ -2,6 +2,21 @@
 import assert from 'node:assert/strict'
 import { command, numbers, setUp, startRelay, test, texts, until } from './support.js'
 
+test('a replay does not continue in a topic that was created again', async t => {
+  const { client, topic } = await setUp(t)
+  // These are more than the replay fetches ahead.
+  for (const _ of numbers(4)) await client.publish(topic, 'x'.repeat(600_000))
+  const records = client.replay(topic, { follow: true })
+  await records.next()
+  await command(`topic delete ${topic} --yes`)
+  await client.createTopic(topic, { partitions: 1 })
+  for (const value of numbers(8)) await client.publish(topic, value)
+  const readOn = async () => {
+    for await (const record of records) assert.equal(record.text().length, 600_000)
+  }
+  await assert.rejects(readOn(), { code: 'UNKNOWN_TOPIC' })
+})
+
 test('a replay begins at an offset, a position or a time', async t => {
   const { client, topic } = await setUp(t, { partitions: 3 })
   await client.publish(topic, 'a', { partition: 1 })

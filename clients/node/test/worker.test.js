@@ -27,6 +27,10 @@ test('a job of a deleted topic does not get the result of another', async t => {
   client.worker(topic, 'g').run(message => message.text())
   assert.equal((await client.request(topic, 'g', 'new')).text(), 'new')
   await assert.rejects(client.job(JSON.parse(JSON.stringify(old.id))).result(), { code: 'UNKNOWN_TOPIC' })
+  const { topicId, ...place } = old.id
+  // @ts-expect-error: this is the name that the Python client gives the field
+  assert.throws(() => client.job({ ...place, topic_id: topicId }), /topic_id/)
+  assert.throws(() => client.job({ ...old.id, partition: null }), /partition/)
 })
 
 test('the sender learns why its job is a dead letter', async t => {

@@ -33,9 +33,17 @@ def test_a_job_ends_with_its_topic(node: Node, client: highwater.Client, topic: 
     client.create_topic(topic, 3)
     with testing.running(client.worker(topic, "math"), divide):
         assert client.request(topic, "math", "6", "key").json() == {"quotient": 2}
-        with pytest.raises(highwater.HighwaterError, match="another topic named") as error:
+        with pytest.raises(highwater.HighwaterError, match="was deleted") as error:
             client.result(highwater.Job(*old))
     assert error.value.code == "UNKNOWN_TOPIC"
+
+
+def test_an_incomplete_address_is_refused(client: highwater.Client, topic: str) -> None:
+    """The wire format would take None for 0."""
+    job = client.submit(topic, "math", "4")
+    for wrong in (job._replace(offset=None), job._replace(topic_id=None), list(job)):  # type: ignore[arg-type]
+        with pytest.raises(TypeError, match="needs the Job"):
+            client.result(wrong, timeout=0)  # type: ignore[arg-type]
 
 
 def test_a_job_is_for_one_group(client: highwater.Client, topic: str) -> None:

@@ -129,6 +129,7 @@ class Queues:
 
 async def wait_for_result(connection: Connection, job: Job, deadline: float) -> Result:
     """Ask for the state of a job until it has ended or the client is closed."""
+    _check(job)
     asking = asyncio.create_task(_ask(connection, job, deadline))
     endings: list[asyncio.Future[Any]] = [asking, connection.next_close()]
     try:
@@ -138,6 +139,14 @@ async def wait_for_result(connection: Connection, job: Job, deadline: float) -> 
         return asking.result()
     finally:
         asking.cancel()
+
+
+def _check(job: object) -> None:
+    """Refuse an address with a missing field, which would name another job."""
+    kinds = (str, str, int, int, str)
+    if not isinstance(job, Job) or not all(map(isinstance, job, kinds)):
+        message = f"a result needs the Job that submit has returned, or Job(*fields) with its fields, not {job!r}"
+        raise TypeError(message)
 
 
 async def _ask(connection: Connection, job: Job, deadline: float) -> Result:

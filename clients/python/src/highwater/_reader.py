@@ -40,6 +40,8 @@ class _Cursor:
     end: float = math.inf
     # Whether the partitions with higher numbers are read too, including those that are added later.
     discovers: bool = False
+    # The topic to which the position belongs; empty until a node has told it.
+    topic_id: str = ""
 
 
 class _Reader:
@@ -101,6 +103,7 @@ class _Reader:
                 if answer.next_offset >= cursor.end:
                     break
                 cursor.position = read_pb2.Position(offset=answer.next_offset)
+                cursor.topic_id = answer.topic_id or cursor.topic_id
                 answer = await self._fetch(cursor, wait_ms=WAIT_SECONDS * 1_000)
         except Exception as error:
             await self._answers.put(error)
@@ -113,6 +116,7 @@ class _Reader:
         )
         while True:
             getattr(request, "from").CopyFrom(cursor.position)
+            request.topic_id = cursor.topic_id
             try:
                 return await self._connection.call(read_pb2.ReadResponse, request, seconds=math.inf)
             except HighwaterError as error:
@@ -120,6 +124,9 @@ class _Reader:
                     await asyncio.sleep(_PARTITION_SECONDS)  # one that is added later is read from its start
                 elif error.code == "OFFSET_OUT_OF_RANGE" and self._skips_deleted:
                     log.warning("records were deleted before they were read: %s", error)
+                elif error.code == "UNKNOWN_TOPIC" and self._skips_deleted and cursor.topic_id:
+                    log.warning("reading continues if there is a new topic of the same name: %s", error)
+                    cursor.topic_id = ""
                 else:
                     raise
                 cursor.position = _START

@@ -64,6 +64,7 @@ pub mod streams;
 pub mod summary;
 mod test_clock;
 mod timestamps;
+mod topic_identity;
 pub mod topics;
 pub mod topology;
 mod traces;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, Position, ReadFrom, ReadResult};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Offset, OffsetRange, limits};
+use highwater_types::{ErrorCode, Offset, OffsetRange, TopicName, limits};
 use prost::Message;
 
 use self::records::Unpacking;
@@ -41,7 +41,11 @@ pub(crate) struct Fetched {
 impl Service {
     /// Reads records once.
     pub(crate) async fn read(&self, request: v1::ReadRequest) -> Result<Answer<v1::ReadResponse>> {
-        let answer = self.fetch(&request, self.may_forward()).await?.answer;
+        let topic_id = self.identify_topic(&request.topic, &request.topic_id).await?;
+        let mut answer = self.fetch(&request, self.may_forward()).await?.answer;
+        // The partition was found by the topic's name, which may have passed to another topic meanwhile.
+        self.check_topic_id(&TopicName::new(&request.topic)?, topic_id).await?;
+        answer.message.topic_id = topic_id.to_string();
         let records = Delivered::Answer(&answer.message);
         self.tracer().deliver((&request.topic, request.partition), None, records);
         Ok(answer)
@@ -117,6 +121,7 @@ impl Service {
             log_start: result.log_start.to_wire(),
             high_watermark: result.high_watermark.to_wire(),
             unreadable: Vec::new(),
+            topic_id: String::new(),
         };
         let memory = &self.reader_memory();
         if form != v1::Form::Records {

@@ -155,6 +155,7 @@ impl Reader {
         let connections = &self.settings.client.shared.connections;
         let reader = PartitionReader {
             settings: Arc::clone(&self.settings),
+            topic_id: String::new(),
             position,
             until,
             credit: Credit::new(self.credit_bytes),

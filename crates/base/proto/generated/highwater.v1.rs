@@ -886,6 +886,10 @@ pub struct ReadRequest {
     /// Whether a follower may answer. Followers learn about committed records slightly later than the leader.
     #[prost(bool, tag = "8")]
     pub may_follow: bool,
+    /// The `topic_id` of an earlier response. If it is given, the read fails with UNKNOWN_TOPIC once that topic is deleted,
+    /// instead of continuing at the same offset of a new topic.
+    #[prost(string, tag = "9")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadResponse {
@@ -908,6 +912,9 @@ pub struct ReadResponse {
     /// after them.
     #[prost(message, repeated, tag = "6")]
     pub unreadable: ::prost::alloc::vec::Vec<UnreadableRange>,
+    /// The id of the topic, in the response to a Read and in the first one of a ReadStream. Empty from an older node.
+    #[prost(string, tag = "7")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 /// Records that cannot be read: a batch from a release that did not validate compressed batches.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -965,6 +972,9 @@ pub struct ReadOpen {
     /// Whether a follower may answer. Followers learn about committed records slightly later than the leader.
     #[prost(bool, tag = "10")]
     pub may_follow: bool,
+    /// As in ReadRequest.
+    #[prost(string, tag = "11")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Credit {

@@ -25,15 +25,15 @@ _sym_db = _symbol_database.Default()
 from highwater.v1 import common_pb2 as highwater_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17highwater/v1/read.proto\x12\x0chighwater.v1\x1a\x19highwater/v1/common.proto\"\xa4\x01\n\x08Position\x12\x10\n\x06offset\x18\x01 \x01(\x03H\x00\x12\x16\n\x0ctimestamp_ms\x18\x02 \x01(\x03H\x00\x12-\n\x05start\x18\x03 \x01(\x0b\x32\x1c.highwater.v1.Position.StartH\x00\x12)\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x1a.highwater.v1.Position.EndH\x00\x1a\x07\n\x05Start\x1a\x05\n\x03\x45ndB\x04\n\x02\x61t\"\xc6\x01\n\x0bReadRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\r\x12$\n\x04\x66rom\x18\x03 \x01(\x0b\x32\x16.highwater.v1.Position\x12 \n\x04\x66orm\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Form\x12\x11\n\tbytes_max\x18\x05 \x01(\r\x12\x11\n\tbytes_min\x18\x06 \x01(\r\x12\x13\n\x0bwait_ms_max\x18\x07 \x01(\r\x12\x12\n\nmay_follow\x18\x08 \x01(\x08\"\xb9\x01\n\x0cReadResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x03(\x0c\x12%\n\x07records\x18\x02 \x03(\x0b\x32\x14.highwater.v1.Record\x12\x13\n\x0bnext_offset\x18\x03 \x01(\x03\x12\x11\n\tlog_start\x18\x04 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x05 \x01(\x03\x12\x31\n\nunreadable\x18\x06 \x03(\x0b\x32\x1d.highwater.v1.UnreadableRange\"Q\n\x0fUnreadableRange\x12\r\n\x05start\x18\x01 \x01(\x03\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x03\x12\"\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x13.highwater.v1.Error\"k\n\x11ReadStreamRequest\x12&\n\x04open\x18\x01 \x01(\x0b\x32\x16.highwater.v1.ReadOpenH\x00\x12&\n\x06\x63redit\x18\x02 \x01(\x0b\x32\x14.highwater.v1.CreditH\x00\x42\x06\n\x04kind\"\x85\x02\n\x08ReadOpen\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\r\x12$\n\x04\x66rom\x18\x03 \x01(\x0b\x32\x16.highwater.v1.Position\x12 \n\x04\x66orm\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Form\x12\x14\n\x0c\x63redit_bytes\x18\x05 \x01(\x04\x12\x11\n\tbytes_max\x18\x06 \x01(\r\x12\x11\n\tbytes_min\x18\x07 \x01(\r\x12\x13\n\x0bwait_ms_max\x18\x08 \x01(\r\x12\x19\n\x0cuntil_offset\x18\t \x01(\x03H\x00\x88\x01\x01\x12\x12\n\nmay_follow\x18\n \x01(\x08\x42\x0f\n\r_until_offset\"\x17\n\x06\x43redit\x12\r\n\x05\x62ytes\x18\x01 \x01(\x04\"Y\n\x14LookupOffsetsRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x32\n\tpositions\x18\x02 \x03(\x0b\x32\x1f.highwater.v1.PartitionPosition\"_\n\x11PartitionPosition\x12\x11\n\tpartition\x18\x01 \x01(\r\x12(\n\x08position\x18\x02 \x01(\x0b\x32\x16.highwater.v1.Position\x12\r\n\x05shift\x18\x03 \x01(\x12\"G\n\x15LookupOffsetsResponse\x12.\n\x07offsets\x18\x01 \x03(\x0b\x32\x1d.highwater.v1.PartitionOffset\"\xef\x01\n\x0fPartitionOffset\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x19\n\x0ctimestamp_ms\x18\x03 \x01(\x03H\x00\x88\x01\x01\x12\x11\n\tlog_start\x18\x04 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x05 \x01(\x03\x12\x19\n\x0cuntil_offset\x18\x06 \x01(\x03H\x01\x88\x01\x01\x12\x1f\n\x12last_stable_offset\x18\x07 \x01(\x03H\x02\x88\x01\x01\x42\x0f\n\r_timestamp_msB\x0f\n\r_until_offsetB\x15\n\x13_last_stable_offset*@\n\x04\x46orm\x12\x14\n\x10\x46ORM_UNSPECIFIED\x10\x00\x12\x10\n\x0c\x46ORM_BATCHES\x10\x01\x12\x10\n\x0c\x46ORM_RECORDS\x10\x02\x32\xf5\x01\n\x0bReadService\x12=\n\x04Read\x12\x19.highwater.v1.ReadRequest\x1a\x1a.highwater.v1.ReadResponse\x12M\n\nReadStream\x12\x1f.highwater.v1.ReadStreamRequest\x1a\x1a.highwater.v1.ReadResponse(\x01\x30\x01\x12X\n\rLookupOffsets\x12\".highwater.v1.LookupOffsetsRequest\x1a#.highwater.v1.LookupOffsetsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17highwater/v1/read.proto\x12\x0chighwater.v1\x1a\x19highwater/v1/common.proto\"\xa4\x01\n\x08Position\x12\x10\n\x06offset\x18\x01 \x01(\x03H\x00\x12\x16\n\x0ctimestamp_ms\x18\x02 \x01(\x03H\x00\x12-\n\x05start\x18\x03 \x01(\x0b\x32\x1c.highwater.v1.Position.StartH\x00\x12)\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x1a.highwater.v1.Position.EndH\x00\x1a\x07\n\x05Start\x1a\x05\n\x03\x45ndB\x04\n\x02\x61t\"\xd8\x01\n\x0bReadRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\r\x12$\n\x04\x66rom\x18\x03 \x01(\x0b\x32\x16.highwater.v1.Position\x12 \n\x04\x66orm\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Form\x12\x11\n\tbytes_max\x18\x05 \x01(\r\x12\x11\n\tbytes_min\x18\x06 \x01(\r\x12\x13\n\x0bwait_ms_max\x18\x07 \x01(\r\x12\x12\n\nmay_follow\x18\x08 \x01(\x08\x12\x10\n\x08topic_id\x18\t \x01(\t\"\xcb\x01\n\x0cReadResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x03(\x0c\x12%\n\x07records\x18\x02 \x03(\x0b\x32\x14.highwater.v1.Record\x12\x13\n\x0bnext_offset\x18\x03 \x01(\x03\x12\x11\n\tlog_start\x18\x04 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x05 \x01(\x03\x12\x31\n\nunreadable\x18\x06 \x03(\x0b\x32\x1d.highwater.v1.UnreadableRange\x12\x10\n\x08topic_id\x18\x07 \x01(\t\"Q\n\x0fUnreadableRange\x12\r\n\x05start\x18\x01 \x01(\x03\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x03\x12\"\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x13.highwater.v1.Error\"k\n\x11ReadStreamRequest\x12&\n\x04open\x18\x01 \x01(\x0b\x32\x16.highwater.v1.ReadOpenH\x00\x12&\n\x06\x63redit\x18\x02 \x01(\x0b\x32\x14.highwater.v1.CreditH\x00\x42\x06\n\x04kind\"\x97\x02\n\x08ReadOpen\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\r\x12$\n\x04\x66rom\x18\x03 \x01(\x0b\x32\x16.highwater.v1.Position\x12 \n\x04\x66orm\x18\x04 \x01(\x0e\x32\x12.highwater.v1.Form\x12\x14\n\x0c\x63redit_bytes\x18\x05 \x01(\x04\x12\x11\n\tbytes_max\x18\x06 \x01(\r\x12\x11\n\tbytes_min\x18\x07 \x01(\r\x12\x13\n\x0bwait_ms_max\x18\x08 \x01(\r\x12\x19\n\x0cuntil_offset\x18\t \x01(\x03H\x00\x88\x01\x01\x12\x12\n\nmay_follow\x18\n \x01(\x08\x12\x10\n\x08topic_id\x18\x0b \x01(\tB\x0f\n\r_until_offset\"\x17\n\x06\x43redit\x12\r\n\x05\x62ytes\x18\x01 \x01(\x04\"Y\n\x14LookupOffsetsRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x32\n\tpositions\x18\x02 \x03(\x0b\x32\x1f.highwater.v1.PartitionPosition\"_\n\x11PartitionPosition\x12\x11\n\tpartition\x18\x01 \x01(\r\x12(\n\x08position\x18\x02 \x01(\x0b\x32\x16.highwater.v1.Position\x12\r\n\x05shift\x18\x03 \x01(\x12\"G\n\x15LookupOffsetsResponse\x12.\n\x07offsets\x18\x01 \x03(\x0b\x32\x1d.highwater.v1.PartitionOffset\"\xef\x01\n\x0fPartitionOffset\x12\x11\n\tpartition\x18\x01 \x01(\r\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x19\n\x0ctimestamp_ms\x18\x03 \x01(\x03H\x00\x88\x01\x01\x12\x11\n\tlog_start\x18\x04 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x05 \x01(\x03\x12\x19\n\x0cuntil_offset\x18\x06 \x01(\x03H\x01\x88\x01\x01\x12\x1f\n\x12last_stable_offset\x18\x07 \x01(\x03H\x02\x88\x01\x01\x42\x0f\n\r_timestamp_msB\x0f\n\r_until_offsetB\x15\n\x13_last_stable_offset*@\n\x04\x46orm\x12\x14\n\x10\x46ORM_UNSPECIFIED\x10\x00\x12\x10\n\x0c\x46ORM_BATCHES\x10\x01\x12\x10\n\x0c\x46ORM_RECORDS\x10\x02\x32\xf5\x01\n\x0bReadService\x12=\n\x04Read\x12\x19.highwater.v1.ReadRequest\x1a\x1a.highwater.v1.ReadResponse\x12M\n\nReadStream\x12\x1f.highwater.v1.ReadStreamRequest\x1a\x1a.highwater.v1.ReadResponse(\x01\x30\x01\x12X\n\rLookupOffsets\x12\".highwater.v1.LookupOffsetsRequest\x1a#.highwater.v1.LookupOffsetsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'highwater.v1.read_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_FORM']._serialized_start=1608
-  _globals['_FORM']._serialized_end=1672
+  _globals['_FORM']._serialized_start=1662
+  _globals['_FORM']._serialized_end=1726
   _globals['_POSITION']._serialized_start=69
   _globals['_POSITION']._serialized_end=233
   _globals['_POSITION_START']._serialized_start=213
@@ -41,25 +41,25 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_POSITION_END']._serialized_start=222
   _globals['_POSITION_END']._serialized_end=227
   _globals['_READREQUEST']._serialized_start=236
-  _globals['_READREQUEST']._serialized_end=434
-  _globals['_READRESPONSE']._serialized_start=437
-  _globals['_READRESPONSE']._serialized_end=622
-  _globals['_UNREADABLERANGE']._serialized_start=624
-  _globals['_UNREADABLERANGE']._serialized_end=705
-  _globals['_READSTREAMREQUEST']._serialized_start=707
-  _globals['_READSTREAMREQUEST']._serialized_end=814
-  _globals['_READOPEN']._serialized_start=817
-  _globals['_READOPEN']._serialized_end=1078
-  _globals['_CREDIT']._serialized_start=1080
-  _globals['_CREDIT']._serialized_end=1103
-  _globals['_LOOKUPOFFSETSREQUEST']._serialized_start=1105
-  _globals['_LOOKUPOFFSETSREQUEST']._serialized_end=1194
-  _globals['_PARTITIONPOSITION']._serialized_start=1196
-  _globals['_PARTITIONPOSITION']._serialized_end=1291
-  _globals['_LOOKUPOFFSETSRESPONSE']._serialized_start=1293
-  _globals['_LOOKUPOFFSETSRESPONSE']._serialized_end=1364
-  _globals['_PARTITIONOFFSET']._serialized_start=1367
-  _globals['_PARTITIONOFFSET']._serialized_end=1606
-  _globals['_READSERVICE']._serialized_start=1675
-  _globals['_READSERVICE']._serialized_end=1920
+  _globals['_READREQUEST']._serialized_end=452
+  _globals['_READRESPONSE']._serialized_start=455
+  _globals['_READRESPONSE']._serialized_end=658
+  _globals['_UNREADABLERANGE']._serialized_start=660
+  _globals['_UNREADABLERANGE']._serialized_end=741
+  _globals['_READSTREAMREQUEST']._serialized_start=743
+  _globals['_READSTREAMREQUEST']._serialized_end=850
+  _globals['_READOPEN']._serialized_start=853
+  _globals['_READOPEN']._serialized_end=1132
+  _globals['_CREDIT']._serialized_start=1134
+  _globals['_CREDIT']._serialized_end=1157
+  _globals['_LOOKUPOFFSETSREQUEST']._serialized_start=1159
+  _globals['_LOOKUPOFFSETSREQUEST']._serialized_end=1248
+  _globals['_PARTITIONPOSITION']._serialized_start=1250
+  _globals['_PARTITIONPOSITION']._serialized_end=1345
+  _globals['_LOOKUPOFFSETSRESPONSE']._serialized_start=1347
+  _globals['_LOOKUPOFFSETSRESPONSE']._serialized_end=1418
+  _globals['_PARTITIONOFFSET']._serialized_start=1421
+  _globals['_PARTITIONOFFSET']._serialized_end=1660
+  _globals['_READSERVICE']._serialized_start=1729
+  _globals['_READSERVICE']._serialized_end=1974
 # @@protoc_insertion_point(module_scope)

@@ -35,7 +35,7 @@ class Position(_message.Message):
     def __init__(self, offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., start: _Optional[_Union[Position.Start, _Mapping]] = ..., end: _Optional[_Union[Position.End, _Mapping]] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("topic", "partition", "form", "bytes_max", "bytes_min", "wait_ms_max", "may_follow")
+    __slots__ = ("topic", "partition", "form", "bytes_max", "bytes_min", "wait_ms_max", "may_follow", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +44,7 @@ class ReadRequest(_message.Message):
     BYTES_MIN_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     MAY_FOLLOW_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     form: Form
@@ -51,23 +52,26 @@ class ReadRequest(_message.Message):
     bytes_min: int
     wait_ms_max: int
     may_follow: bool
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., form: _Optional[_Union[Form, str]] = ..., bytes_max: _Optional[int] = ..., bytes_min: _Optional[int] = ..., wait_ms_max: _Optional[int] = ..., may_follow: bool = ..., **kwargs) -> None: ...
+    topic_id: str
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., form: _Optional[_Union[Form, str]] = ..., bytes_max: _Optional[int] = ..., bytes_min: _Optional[int] = ..., wait_ms_max: _Optional[int] = ..., may_follow: bool = ..., topic_id: _Optional[str] = ..., **kwargs) -> None: ...
 
 class ReadResponse(_message.Message):
-    __slots__ = ("batches", "records", "next_offset", "log_start", "high_watermark", "unreadable")
+    __slots__ = ("batches", "records", "next_offset", "log_start", "high_watermark", "unreadable", "topic_id")
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     NEXT_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_START_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     batches: _containers.RepeatedScalarFieldContainer[bytes]
     records: _containers.RepeatedCompositeFieldContainer[_common_pb2.Record]
     next_offset: int
     log_start: int
     high_watermark: int
     unreadable: _containers.RepeatedCompositeFieldContainer[UnreadableRange]
-    def __init__(self, batches: _Optional[_Iterable[bytes]] = ..., records: _Optional[_Iterable[_Union[_common_pb2.Record, _Mapping]]] = ..., next_offset: _Optional[int] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableRange, _Mapping]]] = ...) -> None: ...
+    topic_id: str
+    def __init__(self, batches: _Optional[_Iterable[bytes]] = ..., records: _Optional[_Iterable[_Union[_common_pb2.Record, _Mapping]]] = ..., next_offset: _Optional[int] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableRange, _Mapping]]] = ..., topic_id: _Optional[str] = ...) -> None: ...
 
 class UnreadableRange(_message.Message):
     __slots__ = ("start", "end", "error")
@@ -88,7 +92,7 @@ class ReadStreamRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[ReadOpen, _Mapping]] = ..., credit: _Optional[_Union[Credit, _Mapping]] = ...) -> None: ...
 
 class ReadOpen(_message.Message):
-    __slots__ = ("topic", "partition", "form", "credit_bytes", "bytes_max", "bytes_min", "wait_ms_max", "until_offset", "may_follow")
+    __slots__ = ("topic", "partition", "form", "credit_bytes", "bytes_max", "bytes_min", "wait_ms_max", "until_offset", "may_follow", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
@@ -99,6 +103,7 @@ class ReadOpen(_message.Message):
     WAIT_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     UNTIL_OFFSET_FIELD_NUMBER: _ClassVar[int]
     MAY_FOLLOW_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     form: Form
@@ -108,7 +113,8 @@ class ReadOpen(_message.Message):
     wait_ms_max: int
     until_offset: int
     may_follow: bool
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., form: _Optional[_Union[Form, str]] = ..., credit_bytes: _Optional[int] = ..., bytes_max: _Optional[int] = ..., bytes_min: _Optional[int] = ..., wait_ms_max: _Optional[int] = ..., until_offset: _Optional[int] = ..., may_follow: bool = ..., **kwargs) -> None: ...
+    topic_id: str
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., form: _Optional[_Union[Form, str]] = ..., credit_bytes: _Optional[int] = ..., bytes_max: _Optional[int] = ..., bytes_min: _Optional[int] = ..., wait_ms_max: _Optional[int] = ..., until_offset: _Optional[int] = ..., may_follow: bool = ..., topic_id: _Optional[str] = ..., **kwargs) -> None: ...
 
 class Credit(_message.Message):
     __slots__ = ("bytes",)

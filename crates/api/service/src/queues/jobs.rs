@@ -7,7 +7,7 @@ use highwater_groups::queue::GroupId;
 use highwater_proto::{methods, v1};
 use highwater_runtime::Backoff;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
-use highwater_types::{ErrorCode, FeatureLevel, Offset, TopicId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, Offset, TopicName};
 use tokio::time::timeout;
 
 use super::partitions::{LedPartition, offset_of};
@@ -34,7 +34,7 @@ impl Service {
         self.require(FeatureLevel::FOUR, "the status of a job")?;
         let (group, offset) = (&GroupId::new(&request.group)?, offset_of(request.offset)?);
         let mut left = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
-        self.check_topic_id(&request)?;
+        let topic_id = self.identify_topic(&request.topic, &request.topic_id).await?;
         loop {
             let wait = left.min(CALL_WAIT_MAX);
             left -= wait;
@@ -46,31 +46,12 @@ impl Service {
                 () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
             };
             // The partition was found by the topic's name, which may have passed to another topic meanwhile.
-            self.check_topic_id(&request)?;
+            self.check_topic_id(&TopicName::new(topic)?, topic_id).await?;
             let state = answer.status.as_ref().map(v1::MessageStatus::state);
             if left.is_zero() || matches!(state, Some(v1::MessageState::Done | v1::MessageState::Dead)) {
                 return Ok(answer);
             }
         }
-    }
-
-    /// Fails if the request is about an earlier topic of the same name, whose offsets now belong to other messages.
-    fn check_topic_id(&self, request: &v1::DescribeMessageRequest) -> Result<()> {
-        if request.topic_id.is_empty() {
-            return Ok(());
-        }
-        let invalid = |_| ApiError::invalid("the topic id is not a UUID; use the one that was returned with the job");
-        let expected: TopicId = request.topic_id.parse().map_err(invalid)?;
-        let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
-        if topic.id == expected {
-            return Ok(());
-        }
-        let text = format!(
-            "the job was stored in another topic named '{}' (id {expected}), which was deleted or belongs to another \
-             cluster; its result is not here, so submit it again if it still has to be done",
-            topic.name
-        );
-        Err(ApiError::new(ErrorCode::UnknownTopic, text))
     }
 
     async fn describe_led_message(

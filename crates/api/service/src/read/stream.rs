@@ -41,13 +41,15 @@ impl Service {
         mut requests: Requests<Kind>,
         answers: Answers<v1::ReadResponse>,
     ) -> Result<()> {
-        let open = match self.first_request(&mut requests, &answers).await? {
+        let mut open = match self.first_request(&mut requests, &answers).await? {
             None => return Ok(()),
             Some(Kind::Open(open)) => open,
             Some(Kind::Credit(_)) => {
                 return Err(ApiError::invalid("the first message of a read stream must be `open`"));
             }
         };
+        // A leader to which the stream is forwarded checks the id too.
+        open.topic_id = self.identify_topic(&open.topic, &open.topic_id).await?.to_string();
         let session = ReadStream {
             service: &self,
             requests: requests.fuse(),
@@ -119,12 +121,14 @@ impl ReadStream<'_> {
     /// Sends answers until the stream ends. Waits for a slow client; gives up after a while if its answers hold memory,
     /// as decoded records do.
     async fn run(mut self, answers: Answers<v1::ReadResponse>) -> Result<()> {
+        let mut untold_id = self.open.topic_id.clone();
         loop {
             let next = tokio::select! {
                 next = self.next() => next?,
                 () = answers.gone() => return Ok(()),
             };
-            let Some(answer) = next else { return Ok(()) };
+            let Some(mut answer) = next else { return Ok(()) };
+            answer.message.topic_id = std::mem::take(&mut untold_id);
             let holds_memory = !answer.has_log_slices;
             let place = (self.open.topic.as_str(), self.open.partition);
             self.service.tracer().deliver(place, None, Delivered::Answer(&answer.message));

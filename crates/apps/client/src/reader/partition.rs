@@ -28,6 +28,9 @@ use crate::unknown_topic::explain_failure;
 use crate::wire::millis_u32;
 
 /// Tells what a reader does if the offset to read from does not exist.
+///
+/// If the topic is deleted and created again while it is read, [`Error`](Self::Error) ends the reader with the code
+/// `UNKNOWN_TOPIC`, and the others continue in the new topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OutOfRange {
     /// Return [`ReadError::OutOfRange`] with the valid range. The default, because only the program can decide to skip
@@ -59,6 +62,8 @@ type ReadStream = OpenStream<v1::ReadStreamRequest, v1::ReadResponse>;
 pub(super) struct PartitionReader {
     pub(super) settings: Arc<ReaderBuilder>,
     pub(super) name: TopicPartitionName,
+    /// The topic to which the position belongs; empty until a server has told it.
+    pub(super) topic_id: String,
     pub(super) position: Offset,
     pub(super) until: Option<Offset>,
     pub(super) credit: Credit,
@@ -77,6 +82,9 @@ impl PartitionReader {
                 }
                 Ok(Some(response)) => {
                     self.locator.on_success();
+                    if self.topic_id.is_empty() {
+                        self.topic_id.clone_from(&response.topic_id);
+                    }
                     let high_watermark = Offset::from_wire(response.high_watermark);
                     let verify = self.settings.verify_checksums;
                     let checked = CheckedBatches::new(&self.name, self.position, self.until, response, verify);
@@ -141,6 +149,7 @@ impl PartitionReader {
             wait_ms_max: millis_u32(self.settings.wait),
             until_offset: self.until.map(Offset::to_wire),
             may_follow: self.settings.may_follow,
+            topic_id: self.topic_id.clone(),
         };
         let deadline = clock::now() + self.settings.client.shared.request_timeout;
         let call = async move |channel, requests| {
@@ -157,6 +166,9 @@ impl PartitionReader {
         {
             return self.reposition(error).await;
         }
+        if !self.topic_id.is_empty() && matches!(&failure, Failure::Server(it) if it.code == ErrorCode::UnknownTopic) {
+            return self.leave_deleted_topic(failure).await;
+        }
         let failure = explain_failure(&self.settings.client, self.name.topic.as_str(), failure).await;
         if !failure.is_retryable() {
             return Err(ReadError::from_failure(&self.name, failure));
@@ -167,6 +179,26 @@ impl PartitionReader {
         }
         tracing::warn!(%topic, %partition, position = %self.position, %failure, "reading was interrupted");
         tokio::time::sleep(self.locator.on_failure(server, &failure)).await;
+        Ok(())
+    }
+
+    /// Applies the [`OutOfRange`] setting to a new topic of the same name, in which the position would skip records.
+    async fn leave_deleted_topic(&mut self, failure: Failure) -> Result<(), ReadError> {
+        let start = match self.settings.out_of_range {
+            OutOfRange::Error => return Err(ReadError::from_failure(&self.name, failure)),
+            OutOfRange::Earliest => Position::Start,
+            OutOfRange::Latest => Position::End,
+        };
+        let TopicPartitionName { topic, partition } = &self.name;
+        let failure = explain_failure(&self.settings.client, topic.as_str(), failure).await;
+        if !failure.is_retryable() {
+            return Err(ReadError::from_failure(&self.name, failure));
+        }
+        for offset in resolve(&self.settings.client, topic, &[(*partition, start)]).await? {
+            tracing::warn!(%topic, %partition, to = %offset, "the topic was deleted; reading continues in the new one");
+            self.position = offset;
+        }
+        self.topic_id.clear();
         Ok(())
     }
 

@@ -196,9 +196,13 @@ fn bytes_of_read(response: &v1::ReadResponse) -> usize {
 }
 
 fn head_of(response: &v1::ReadResponse) -> v1::ReadResponse {
-    let v1::ReadResponse { next_offset, log_start, high_watermark, .. } = *response;
-    let unreadable = response.unreadable.clone();
-    v1::ReadResponse { batches: Vec::new(), records: Vec::new(), next_offset, log_start, high_watermark, unreadable }
+    v1::ReadResponse {
+        batches: Vec::new(),
+        records: Vec::new(),
+        unreadable: response.unreadable.clone(),
+        topic_id: response.topic_id.clone(),
+        ..*response
+    }
 }
 
 /// Appends an answer with batches to a buffer, and returns both as pieces.
@@ -264,6 +268,7 @@ mod tests {
             log_start: 0,
             high_watermark: 7,
             unreadable: vec![v1::UnreadableRange { start: 3, end: 5, error: None }; sizes.len() % 2],
+            topic_id: "id".repeat(sizes.len() % 3),
         }
     }
 

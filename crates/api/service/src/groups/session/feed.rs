@@ -171,6 +171,7 @@ impl Source {
             bytes_min: 1,
             wait_ms_max: if waits_here { 0 } else { WAIT_MS },
             may_follow,
+            topic_id: String::new(),
         };
         let fetched = match self.service.fetch(&request, true).await {
             Ok(fetched) => fetched,
