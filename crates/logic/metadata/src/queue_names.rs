@@ -27,7 +27,7 @@ pub const OF_VALUES: &str = " values";
 pub const OF_PARTITION: &str = "highwater:";
 /// The name of the default exchange in permissions.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
-/// The number of databases that a client of Redis can select.
+/// The number of databases in which streams can have their keys.
 pub const DATABASES: u8 = 16;
 /// A dot that does not end the name of a virtual host or of a database.
 const ESCAPED_DOT: &str = "%2E";
