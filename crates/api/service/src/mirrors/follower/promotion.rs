@@ -120,7 +120,7 @@ pub(super) fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>
                 (Err(error), _) => error.to_string(),
                 (_, None) => "it has no leader here".to_owned(),
                 (Ok(end), Some((copied, _))) if copied != end.get() => {
-                    format!("it is copied up to offset {copied} of {end}; if that stays so, a transaction is open at the source, or a quota or the mirror's rate applies")
+                    format!("it is copied up to offset {copied} of {end}; if that stays so, the topic is paused, a transaction is open at the source, or a quota or the mirror's rate applies")
                 }
                 (_, Some((_, lag_ms))) if quiet_ms.is_some_and(|quiet_ms| lag_ms.is_none_or(|ms| ms >= quiet_ms)) => {
                     BUSY_QUEUES.to_owned()
