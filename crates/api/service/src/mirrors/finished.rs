@@ -55,20 +55,24 @@ impl Survey<'_> {
 
     /// Passes the finished records from which the offset is separated only by offsets without a committed record.
     async fn pass_gaps(&self, position: &mut Position, finished: &[OffsetRange]) {
-        while finished.iter().any(|range| range.start > position.offset) {
-            let Some(mut ranges) = self.read_gaps(position).await else { return };
+        let mut reached = position.offset;
+        while finished.iter().any(|range| range.start > reached) {
+            let Some(mut ranges) = self.read_gaps(position, reached).await else { break };
             ranges.extend(finished);
-            let next = passed(position.offset, ranges);
-            if next == position.offset {
-                return;
+            let next = passed(reached, ranges);
+            if next == reached {
+                break;
             }
-            position.offset = next;
+            reached = next;
         }
+        // How much of a gap behind the last record a fetch has shown varies. An offset that varied with it would look
+        // like a group at work, and hold up a promotion.
+        let passed_ends = finished.iter().map(|range| range.end).filter(|end| *end <= reached);
+        position.offset = passed_ends.fold(position.offset, Offset::max);
     }
 
-    /// Returns the first gaps from a position on, or `None` if the source's records cannot be read.
-    async fn read_gaps(&self, position: &Position) -> Option<Vec<OffsetRange>> {
-        let start = position.offset;
+    /// Returns the first gaps of a partition from `start` on, or `None` if the source's records cannot be read.
+    async fn read_gaps(&self, position: &Position, start: Offset) -> Option<Vec<OffsetRange>> {
         let topic_id = position.state.as_ref()?.id;
         let (address, place) = self.layout.locate(&position.topic, topic_id, position.partition).ok()?;
         let from = [(place, start)];
