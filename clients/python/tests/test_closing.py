@@ -159,6 +159,28 @@ def test_a_program_ends_with_a_loop_that_is_still_open(node: Node, client: highw
     assert_left_at(node, topic, 0)
 
 
+COLLECTED_LOOP = """
+import gc
+from highwater._sync import _loop
+gc.disable()
+client = highwater.Client(address)
+cycle = [client.subscribe(topic, from_start=True)]
+cycle.append(cycle)
+next(cycle[0])
+del cycle
+_loop().call_soon_threadsafe(gc.collect)
+print(len(list(client.replay(topic))))
+"""
+
+
+def test_an_abandoned_loop_can_be_collected_in_the_clients_thread(
+    node: Node, client: highwater.Client, topic: str
+) -> None:
+    """The garbage collector runs in whichever thread allocates, and that thread cannot wait for itself."""
+    fill(client, topic)
+    assert run(COLLECTED_LOOP, node, topic) == "3\n"
+
+
 def test_closing_waits_for_a_handler(client: highwater.Client, topic: str) -> None:
     """The handler can still use the client."""
     job = client.submit(topic, "q", "x")

@@ -94,7 +94,23 @@ def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         return
     finally:
         if not sys.is_finalizing():  # by then the loop has stopped, and would never answer
-            _wait(in_turn(items.aclose))
+            _clean_up(in_turn(items.aclose))
+
+
+def _clean_up(work: Coroutine[Any, Any, None]) -> None:
+    """Wait for the work, unless the garbage collector has called this in the loop's own thread."""
+    loop = _loop()
+    if _is_running_here(loop):
+        asyncio.run_coroutine_threadsafe(work, loop)
+    else:
+        _wait(work)
+
+
+def _is_running_here(loop: asyncio.AbstractEventLoop) -> bool:
+    try:
+        return asyncio.get_running_loop() is loop
+    except RuntimeError:
+        return False
 
 
 def _plain(
