@@ -74,9 +74,12 @@ def fail_over(source, node):
 def lose_power(node):
     node.command("topic create power-loss -p 1 -c flush.ms=5s")
     node.command("produce power-loss", "a\nb\n")
+    # The first write is synced. Only the mark that follows it in the background makes a power loss skip offsets.
+    marks = node.folder / "node-1/recovering"
+    until("the log has its mark", lambda: any(marks.glob("*.unsynced")))
     node.kill(1)
     # The node no longer recognizes its page cache, as after a new boot.
-    cache = node.folder / "node-1/recovering/cache"
+    cache = marks / "cache"
     content = bytearray(cache.read_bytes())
     content[30] ^= 1
     cache.write_bytes(content)
