@@ -41,10 +41,11 @@ pub(crate) struct Fetched {
 impl Service {
     /// Reads records once.
     pub(crate) async fn read(&self, request: v1::ReadRequest) -> Result<Answer<v1::ReadResponse>> {
-        let topic_id = self.identify_topic(&request.topic, &request.topic_id).await?;
+        let name = TopicName::new(&request.topic)?;
+        let topic_id = self.identify_topic(&name, &request.topic_id).await?;
         let mut answer = self.fetch(&request, self.may_forward()).await?.answer;
         // The partition was found by the topic's name, which may have passed to another topic meanwhile.
-        self.check_topic_id(&TopicName::new(&request.topic)?, topic_id).await?;
+        self.check_topic_id(&name, topic_id).await?;
         answer.message.topic_id = topic_id.to_string();
         let records = Delivered::Answer(&answer.message);
         self.tracer().deliver((&request.topic, request.partition), None, records);

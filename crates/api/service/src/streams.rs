@@ -29,7 +29,7 @@ use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::{ErrorCode, Operation, TopicName};
 
 pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selection, Transfer};
-pub use highwater_metadata::queue_names::DATABASES;
+pub use highwater_metadata::queue_names::{DATABASES, split_database};
 
 pub(crate) use self::appender::{Appenders, Foreign};
 pub use self::calls::{

@@ -1,25 +1,19 @@
 //! Refuses a request whose offsets belong to an earlier topic of the same name.
 
-use std::time::Duration;
-
 use highwater_types::{ErrorCode, TopicId, TopicName};
 
 use crate::Service;
 use crate::error::{ApiError, Result};
 
-/// The longest wait for the confirmation that this node has the newest metadata.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-
 impl Service {
     /// Returns the id of a topic. Fails if the request has given an id, and the topic has another one.
-    pub(crate) async fn identify_topic(&self, name: &str, given_id: &str) -> Result<TopicId> {
-        let name = TopicName::new(name)?;
+    pub(crate) async fn identify_topic(&self, name: &TopicName, given_id: &str) -> Result<TopicId> {
         if given_id.is_empty() {
-            return Ok(self.router.topic(&name)?.id);
+            return Ok(self.router.topic(name)?.id);
         }
         let invalid = |_| ApiError::invalid("topic_id is not a UUID; use the one that the cluster has returned");
         let id = given_id.parse().map_err(invalid)?;
-        self.check_topic_id(&name, id).await?;
+        self.check_topic_id(name, id).await?;
         Ok(id)
     }
 
@@ -29,7 +23,7 @@ impl Service {
             return Ok(());
         }
         // The refusal is final, so it must not come from a node that has yet to learn of the topic.
-        if !Box::pin(self.controller.has_newest_image(CONFIRM_TIMEOUT)).await {
+        if !Box::pin(self.controller.has_newest_image()).await {
             let text = format!("this node cannot confirm that topic '{name}' (id {id}) still exists; try again");
             return Err(ApiError::new(ErrorCode::LeaderUnavailable, text));
         }

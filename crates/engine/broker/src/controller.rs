@@ -46,6 +46,7 @@ use crate::shortage::Shortage;
 use crate::shutdown::Shutdown;
 
 pub use error::ControllerError;
+pub(crate) use forward::CONFIRM_TIMEOUT;
 pub(crate) use heartbeats::HeartbeatSource;
 pub(crate) use state::MetadataState;
 

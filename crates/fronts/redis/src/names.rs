@@ -4,6 +4,8 @@
 
 use std::fmt::Write as _;
 
+use highwater_service::streams::split_database;
+
 use crate::error::{Error, Result};
 use crate::limits::KEY_BYTES_MAX;
 
@@ -39,12 +41,6 @@ pub(crate) fn unescape(text: &str) -> Vec<u8> {
     name
 }
 
-/// Splits a name that begins like those of another database than the first: `db`, its number, and a dot.
-fn split_database(name: &str) -> Option<(&str, &str)> {
-    let (number, rest) = name.strip_prefix("db")?.split_once('.')?;
-    (!number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())).then_some((number, rest))
-}
-
 /// Returns the text for the name of a key, a group or a consumer, which is up to three times as long.
 pub(crate) fn checked(what: &str, name: &[u8]) -> Result<String> {
     if name.len() > KEY_BYTES_MAX {
@@ -59,7 +55,7 @@ pub(crate) fn checked(what: &str, name: &[u8]) -> Result<String> {
 /// Returns the name of the stream for a key.
 pub(crate) fn of_key(database: i64, key: &[u8]) -> Result<String> {
     let name = checked("key", key)?;
-    Ok(match (database, split_database(&name)) {
+    Ok(match (database, split_database(&name, ".")) {
         (0, None) => name,
         (0, Some((number, rest))) => format!("db{number}%2E{rest}"),
         _ => format!("db{database}.{name}"),
@@ -68,7 +64,7 @@ pub(crate) fn of_key(database: i64, key: &[u8]) -> Result<String> {
 
 /// Returns the key of a stream, if it is in this database.
 pub(crate) fn key_of(database: i64, name: &str) -> Option<Vec<u8>> {
-    match split_database(name) {
+    match split_database(name, ".") {
         Some((number, rest)) => (database > 0 && number == database.to_string()).then(|| unescape(rest)),
         None => (database == 0).then(|| unescape(name)),
     }

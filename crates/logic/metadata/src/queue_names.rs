@@ -116,17 +116,21 @@ pub(crate) fn topics_of(known: &str, is_prefix: bool) -> [String; 2] {
 /// Reads the `%20` and the like in a rule, or in the name of a stream or its group. Bytes that are no UTF-8 stay
 /// escaped, and so does a dot, unless it follows a `dbN` that is the prefix of no database.
 pub fn unescaped(text: &str) -> Cow<'_, str> {
-    match split_database(text) {
-        Some((number, rest)) if !(1..DATABASES).any(|database| database.to_string() == number) => {
-            format!("db{number}.{}", with_escaped_dots(rest)).into()
-        }
+    match split_database(text, ESCAPED_DOT) {
+        Some((number, rest)) if !is_other_database(number) => format!("db{number}.{}", with_escaped_dots(rest)).into(),
         _ => with_escaped_dots(text),
     }
 }
 
-/// Splits a key of database 0 that begins like the name of one in another database into the digits and the rest.
-fn split_database(name: &str) -> Option<(&str, &str)> {
-    let (number, rest) = name.strip_prefix("db")?.split_once(ESCAPED_DOT)?;
+/// Returns whether these digits are the way in which a name writes a database other than 0.
+fn is_other_database(digits: &str) -> bool {
+    !digits.starts_with('0') && digits.parse().is_ok_and(|database: u8| database < DATABASES)
+}
+
+/// Splits a name that begins with `db`, digits and `dot` into the digits and the rest. The dot is plain in the name of a
+/// key outside database 0. It is escaped where a key of database 0 merely begins like such a name.
+pub fn split_database<'a>(name: &'a str, dot: &str) -> Option<(&'a str, &'a str)> {
+    let (number, rest) = name.strip_prefix("db")?.split_once(dot)?;
     let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then_some((number, rest))
 }
@@ -169,7 +173,10 @@ fn split_scope(name: &str) -> (&str, &str) {
         return rest.split_once('.').unwrap_or((rest, ""));
     }
     // Only keys have a database.
-    split_database(name).filter(|_| !has_suffix(name)).unwrap_or(("", name))
+    if has_suffix(name) {
+        return ("", name);
+    }
+    split_database(name, ESCAPED_DOT).unwrap_or(("", name))
 }
 
 /// Returns whether a rule writes the virtual host `/` as it would write another one.

@@ -40,7 +40,6 @@ const TICK: Duration = Duration::from_millis(200);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The pause after a failure that is unlikely to pass soon.
 const LONG_PAUSE: Duration = Duration::from_secs(3);
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A partition, and a number that changes when the results of its earlier operations no longer count.
 type Key = (TopicPartition, u64);
@@ -228,7 +227,7 @@ impl Copier {
             return;
         }
         let controller = self.service.controller.clone();
-        self.start(async move { controller.has_newest_image(CONFIRM_TIMEOUT).await }, move |copier, is_newest| {
+        self.start(async move { controller.has_newest_image().await }, move |copier, is_newest| {
             for key in keys {
                 // The next tick reads the stage again before it prepares the partition.
                 copier

@@ -1,7 +1,6 @@
 //! The records that a worker publishes with an ack: one batch for each partition, stored in a transaction.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use highwater_broker::partition::Acks;
@@ -13,9 +12,6 @@ use highwater_types::{PartitionId, QuotaKind, Sequence, TopicName, TopicPartitio
 
 use super::CheckedBatch;
 use crate::{ApiError, Budget, Result, Service};
-
-/// The longest wait for the newest metadata, before a topic counts as unknown.
-const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Publications(Vec<CheckedBatch>);
 
@@ -30,7 +26,7 @@ impl Publications {
             let name = TopicName::new(topic)?;
             if service.router.topic(&name).is_err() {
                 // The worker may just have created it through another node.
-                service.controller.has_newest_image(METADATA_TIMEOUT).await;
+                service.controller.has_newest_image().await;
             }
             let count = service.router.topic(&name)?.partition_count();
             let partition =

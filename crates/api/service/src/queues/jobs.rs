@@ -34,7 +34,8 @@ impl Service {
         self.require(FeatureLevel::FOUR, "the status of a job")?;
         let (group, offset) = (&GroupId::new(&request.group)?, offset_of(request.offset)?);
         let mut left = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
-        let topic_id = self.identify_topic(&request.topic, &request.topic_id).await?;
+        let name = TopicName::new(&request.topic)?;
+        let topic_id = self.identify_topic(&name, &request.topic_id).await?;
         loop {
             let wait = left.min(CALL_WAIT_MAX);
             left -= wait;
@@ -46,7 +47,7 @@ impl Service {
                 () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
             };
             // The partition was found by the topic's name, which may have passed to another topic meanwhile.
-            self.check_topic_id(&TopicName::new(topic)?, topic_id).await?;
+            self.check_topic_id(&name, topic_id).await?;
             let state = answer.status.as_ref().map(v1::MessageStatus::state);
             if left.is_zero() || matches!(state, Some(v1::MessageState::Done | v1::MessageState::Dead)) {
                 return Ok(answer);

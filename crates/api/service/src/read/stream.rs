@@ -15,7 +15,7 @@ use highwater_broker::partition::{PartitionHandle, ReadFrom, ReadResult};
 use highwater_proto::v1::read_stream_request::Kind;
 use highwater_proto::{methods, v1};
 use highwater_types::batch::BatchHeader;
-use highwater_types::{Offset, OffsetRange, limits};
+use highwater_types::{Offset, OffsetRange, TopicName, limits};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
@@ -49,7 +49,7 @@ impl Service {
             }
         };
         // A leader to which the stream is forwarded checks the id too.
-        open.topic_id = self.identify_topic(&open.topic, &open.topic_id).await?.to_string();
+        open.topic_id = self.identify_topic(&TopicName::new(&open.topic)?, &open.topic_id).await?.to_string();
         let session = ReadStream {
             service: &self,
             requests: requests.fuse(),

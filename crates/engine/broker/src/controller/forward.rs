@@ -28,6 +28,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// change.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The time in which the controller has to confirm that an image is the newest.
+pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl ControllerHandle {
     /// Sends a request to another node. The error is definite if the request was not sent.
     pub(super) async fn ask(&self, node: NodeId, kind: Ask) -> Result<Option<Answer>, ControllerError> {
@@ -43,8 +46,8 @@ impl ControllerHandle {
 
     /// Returns whether the image here includes everything that was committed before the call. Returns `false` also when
     /// that was not confirmed in time.
-    pub async fn has_newest_image(&self, timeout: Duration) -> bool {
-        tokio::time::timeout(timeout, self.confirm_image()).await.unwrap_or(false)
+    pub async fn has_newest_image(&self) -> bool {
+        tokio::time::timeout(CONFIRM_TIMEOUT, self.confirm_image()).await.unwrap_or(false)
     }
 
     async fn confirm_image(&self) -> bool {

@@ -4,7 +4,6 @@
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 
 use highwater_metadata::{Command, JoinNode, MetadataImage, Reply};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
@@ -23,15 +22,12 @@ use super::freshness::Freshness;
 use super::last_uploads::LastUploads;
 use super::local_node::LocalNode;
 use crate::cluster_description::ClusterDescription;
-use crate::controller::{ControllerError, ControllerHandle};
+use crate::controller::{CONFIRM_TIMEOUT, ControllerError, ControllerHandle};
 use crate::peer::{ControlService, Refusal};
 use crate::raft::Replica;
 use crate::router::Router;
 use crate::scrub::Logs;
 use crate::transactions::Transactions;
-
-/// The time in which the newest metadata has to be confirmed.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 const STARTING: &str = "this node is starting; try again";
 

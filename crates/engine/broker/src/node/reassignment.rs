@@ -63,9 +63,6 @@ const STEPS_MAX: usize = 8;
 /// The maximum number of concurrent hand-overs when the node stops.
 const HAND_OVERS_MAX: usize = 32;
 
-/// The time in which the controller has to confirm that the image is the newest.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The number of entries that a replica in sync may lack.
 const IN_SYNC_ENTRIES: u64 = 1_024;
 
@@ -256,7 +253,7 @@ impl ReassignmentExecutor {
     /// Gives the Raft group the members that this generation of its assignment requires, and reports a finished move.
     async fn match_members(&self, partition: TopicPartition, replica: &Replica, generation: u32) {
         let group = replica.group();
-        if !self.controller.has_newest_image(CONFIRM_TIMEOUT).await {
+        if !self.controller.has_newest_image().await {
             tracing::debug!(
                 group,
                 "the controller has not confirmed that this node's metadata is current; trying again"
