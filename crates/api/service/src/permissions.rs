@@ -188,7 +188,7 @@ impl Service {
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
         let Access { operation, resource, is_prefix, .. } = access;
-        let mut name = access.shown_name().to_owned();
+        let mut name = access.shown_name().into_owned();
         shorten(&mut name, MESSAGE_BYTES_MAX / 2);
         let name = crate::management::printable(&name);
         let thing = match (resource, is_prefix) {

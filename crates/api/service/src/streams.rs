@@ -24,12 +24,12 @@ use std::sync::Arc;
 
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_metadata::queue_names::OF_VALUES;
-use highwater_metadata::{Access, Setting, Topic, queue_names};
+use highwater_metadata::{Access, Setting, Topic, known_names, queue_names};
 use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::{ErrorCode, Operation, TopicName};
 
 pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selection, Transfer};
-pub use highwater_metadata::queue_names::{DATABASES, split_database};
+pub use highwater_metadata::stream_names::{DATABASES, escape, split_database, unescape};
 
 pub(crate) use self::appender::{Appenders, Foreign};
 pub use self::calls::{
@@ -141,7 +141,7 @@ impl Stream {
 
     fn access(&self, operation: Operation) -> Access<'_> {
         let is_rewritten = self.partition.is_none() && self.name != self.topic.as_str();
-        let known = is_rewritten.then(|| queue_names::unescaped(&self.name));
+        let known = is_rewritten.then(|| known_names::of_stream(&self.name));
         Access { known, ..Access::topic(operation, self.topic.as_str()) }
     }
 

@@ -1,45 +1,11 @@
-//! Keys, groups and consumers may be any bytes, and the service takes text without spaces. Other bytes are written as in a URL.
+//! The names that the service has for keys, groups and consumers. That of a key includes its database.
 //!
 //! Invariant: these names are stored, so the mapping never changes.
 
-use std::fmt::Write as _;
-
-use highwater_service::streams::split_database;
+use highwater_service::streams::{escape, split_database, unescape};
 
 use crate::error::{Error, Result};
 use crate::limits::KEY_BYTES_MAX;
-
-/// Stands for the empty name.
-const EMPTY: &str = "%";
-
-/// Returns the text for a name.
-pub(crate) fn escape(name: &[u8]) -> String {
-    let mut text = String::with_capacity(name.len());
-    let encode = |bytes: &[u8], text: &mut String| bytes.iter().for_each(|byte| _ = write!(text, "%{byte:02X}"));
-    for chunk in name.utf8_chunks() {
-        for character in chunk.valid().chars() {
-            match character == '%' || character.is_control() || character.is_whitespace() {
-                true => encode(character.encode_utf8(&mut [0; 4]).as_bytes(), &mut text),
-                false => text.push(character),
-            }
-        }
-        encode(chunk.invalid(), &mut text);
-    }
-    if text.is_empty() { EMPTY.to_owned() } else { text }
-}
-
-/// Reverses [`escape`]. Other texts, such as the names that clients of other protocols give to groups, stay as they are.
-pub(crate) fn unescape(text: &str) -> Vec<u8> {
-    let (mut name, mut rest) = (Vec::new(), if text == EMPTY { &[] } else { text.as_bytes() });
-    while let Some(&byte) = rest.split_off_first() {
-        let code = rest
-            .get(..2)
-            .filter(|_| byte == b'%')
-            .and_then(|hex| u8::from_str_radix(std::str::from_utf8(hex).ok()?, 16).ok());
-        name.push(code.and_then(|code| rest.split_off(..2).map(|_| code)).unwrap_or(byte));
-    }
-    name
-}
 
 /// Returns the text for the name of a key, a group or a consumer, which is up to three times as long.
 pub(crate) fn checked(what: &str, name: &[u8]) -> Result<String> {

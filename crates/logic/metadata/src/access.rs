@@ -17,6 +17,7 @@ pub use self::accounts::{entry_rule, monitoring_rules};
 pub(crate) use self::names::prefix_in_default_vhost;
 use self::names::{OtherNames, concerns, covers};
 use crate::image::MetadataImage;
+use crate::known_names;
 use crate::queue_names::{self, OF_CHANNEL, OF_EXCHANGE};
 
 /// The most rules of a cluster.
@@ -51,7 +52,8 @@ pub struct Access<'a> {
     pub name: Cow<'a, str>,
     /// `true` if the client wants to do it to every resource whose name begins with `name`.
     pub is_prefix: bool,
-    /// The name that the client knows, if that is no valid name of a topic and `name` is made from it.
+    /// The name that the client knows, if that is no valid name of a topic and `name` is made from it. It has
+    /// the form of [`known_names`].
     pub known: Option<Cow<'a, str>>,
     pub thing: Thing,
 }
@@ -93,8 +95,7 @@ impl<'a> Access<'a> {
             _ => "",
         };
         let topic = queue_names::of_queue(vhost, name);
-        let known =
-            queue_names::is_rewritten(&topic).then(|| [&*queue_names::known(vhost, name), suffix].concat().into());
+        let known = queue_names::is_rewritten(&topic).then(|| (known_names::of_queue(vhost, name) + suffix).into());
         Self { known, thing, ..Self::new(operation, ResourceKind::Topic, topic + suffix) }
     }
 
@@ -109,7 +110,7 @@ impl<'a> Access<'a> {
         let text = String::from_utf8_lossy(name);
         let mut access = Self::within(operation, Thing::Channel, DEFAULT_VHOST, &text);
         if let Cow::Owned(_) = text {
-            access.known = Some((queue_names::as_text(name) + OF_CHANNEL).into());
+            access.known = Some((known_names::of_bytes(name) + OF_CHANNEL).into());
         }
         access
     }
@@ -117,13 +118,13 @@ impl<'a> Access<'a> {
     /// Returns the access to all channels with a prefix.
     pub fn channels(operation: Operation, prefix: &[u8]) -> Self {
         let name = queue_names::of_prefix(&String::from_utf8_lossy(prefix));
-        let known = Some(queue_names::as_text(prefix).into());
+        let known = Some(known_names::of_bytes(prefix).into());
         Self { is_prefix: true, known, thing: Thing::Channel, ..Self::new(operation, ResourceKind::Topic, name) }
     }
 
     /// Returns the name of the resource as the client knows it.
-    pub fn shown_name(&self) -> &str {
-        self.known.as_deref().unwrap_or(&self.name)
+    pub fn shown_name(&self) -> Cow<'_, str> {
+        self.known.as_deref().map_or(Cow::Borrowed(&self.name), known_names::plain)
     }
 
     /// Returns the same access, independent of the request that it was read from.

@@ -6,8 +6,6 @@
 //! - A name keeps its beginning, so a rule about a prefix covers it.
 //! - The names of other virtual hosts than `/` begin with `amq.`, which no client can give to a queue of `/`.
 
-use std::borrow::Cow;
-
 use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
 use highwater_types::limits::TOPIC_NAME_BYTES_MAX;
@@ -27,10 +25,6 @@ pub const OF_VALUES: &str = " values";
 pub const OF_PARTITION: &str = "highwater:";
 /// The name of the default exchange in permissions.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
-/// The number of databases in which streams can have their keys.
-pub const DATABASES: u8 = 16;
-/// A dot that does not end the name of a virtual host or of a database.
-const ESCAPED_DOT: &str = "%2E";
 
 /// Returns the prefix of all names of a virtual host. That of `/` is empty.
 pub fn of_vhost(vhost: &str) -> String {
@@ -82,14 +76,6 @@ pub(crate) fn has_suffix(name: &str) -> bool {
     name.ends_with(OF_EXCHANGE) || name.ends_with(OF_CHANNEL)
 }
 
-/// Returns the name of a queue as users write it in rules.
-pub(crate) fn known<'a>(vhost: &str, queue: &'a str) -> Cow<'a, str> {
-    match vhost {
-        DEFAULT_VHOST => queue.into(),
-        _ => [RESERVED_PREFIX, &vhost.replace('.', ESCAPED_DOT), ".", queue].concat().into(),
-    }
-}
-
 /// Returns whether a name among topics has the form of one that differs from what users know.
 pub fn is_rewritten(name: &str) -> bool {
     let has_hash = |text: &str| match text.as_bytes().split_last_chunk::<HASH_DIGITS>() {
@@ -102,96 +88,6 @@ pub fn is_rewritten(name: &str) -> bool {
 /// Splits a name outside `/` into that of its virtual host and the rest.
 pub(crate) fn split_vhost(name: &str) -> Option<(&str, &str)> {
     name.strip_prefix(RESERVED_PREFIX)?.split_once('.')
-}
-
-/// Returns the topics that the queue and the stream with a known name would have; with `is_prefix`, how they would begin.
-pub(crate) fn topics_of(known: &str, is_prefix: bool) -> [String; 2] {
-    let topic =
-        |vhost: &str, name: &str| if is_prefix { of_vhost(vhost) + &of_prefix(name) } else { of_queue(vhost, name) };
-    let (vhost, queue) = split_vhost(known).unwrap_or((DEFAULT_VHOST, known));
-    let stream = known.replace('%', "%25").replace(' ', "%20");
-    [topic(&vhost.replace(ESCAPED_DOT, "."), queue), topic(DEFAULT_VHOST, &stream)]
-}
-
-/// Reads the `%20` and the like in a rule, or in the name of a stream or its group. Bytes that are no UTF-8 stay
-/// escaped, and so does a dot, unless it follows a `dbN` that is the prefix of no database.
-pub fn unescaped(text: &str) -> Cow<'_, str> {
-    match split_database(text, ESCAPED_DOT) {
-        Some((number, rest)) if !is_other_database(number) => format!("db{number}.{}", with_escaped_dots(rest)).into(),
-        _ => with_escaped_dots(text),
-    }
-}
-
-/// Returns whether these digits are the way in which a name writes a database other than 0.
-fn is_other_database(digits: &str) -> bool {
-    !digits.starts_with('0') && digits.parse().is_ok_and(|database: u8| database < DATABASES)
-}
-
-/// Splits a name that begins with `db`, digits and `dot` into the digits and the rest. The dot is plain in the name of a
-/// key outside database 0. It is escaped where a key of database 0 merely begins like such a name.
-pub fn split_database<'a>(name: &'a str, dot: &str) -> Option<(&'a str, &'a str)> {
-    let (number, rest) = name.strip_prefix("db")?.split_once(dot)?;
-    let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then_some((number, rest))
-}
-
-fn with_escaped_dots(text: &str) -> Cow<'_, str> {
-    let Some((start, rest)) = text.split_once('%') else { return text.into() };
-    let mut bytes = start.as_bytes().to_vec();
-    for part in rest.split('%') {
-        if let Some((byte, tail)) = split_escape(part)
-            && byte != b'.'
-        {
-            bytes.push(byte);
-            bytes.extend(tail.bytes());
-        } else {
-            bytes.push(b'%');
-            bytes.extend(part.bytes());
-        }
-    }
-    as_text(&bytes).into()
-}
-
-/// Splits the text behind a `%` into the byte that its digits stand for, and the rest.
-fn split_escape(text: &str) -> Option<(u8, &str)> {
-    let (digits, rest) = text.split_at_checked(2)?;
-    let byte = u8::from_str_radix(digits, 16).ok()?;
-    Some((byte, rest))
-}
-
-/// Returns whether a rule escapes a character that the names which it is compared with have as it is.
-pub(crate) fn has_needless_escape(name: &str) -> bool {
-    let (scope, rest) = split_scope(name);
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let has_one = |text: &str| text.split('%').skip(1).filter_map(split_escape).any(|(byte, _)| is_plain(byte));
-    has_one(&scope.replace(ESCAPED_DOT, "")) || has_one(rest)
-}
-
-/// Splits a name in a rule into the part in which a dot is escaped, and the rest.
-fn split_scope(name: &str) -> (&str, &str) {
-    if let Some(rest) = name.strip_prefix(RESERVED_PREFIX) {
-        return rest.split_once('.').unwrap_or((rest, ""));
-    }
-    // Only keys have a database.
-    if has_suffix(name) {
-        return ("", name);
-    }
-    split_database(name, ESCAPED_DOT).unwrap_or(("", name))
-}
-
-/// Returns whether a rule writes the virtual host `/` as it would write another one.
-pub(crate) fn spells_out_default_vhost(name: &str) -> bool {
-    split_vhost(name).is_some_and(|(vhost, _)| unescaped(vhost) == DEFAULT_VHOST)
-}
-
-/// Returns a name of any bytes as users write it in rules.
-pub(crate) fn as_text(name: &[u8]) -> String {
-    let mut text = String::new();
-    for chunk in name.utf8_chunks() {
-        text += chunk.valid();
-        text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
-    }
-    text
 }
 
 /// Returns a name of letters, digits and `signs`. One that has to be changed or cut ends with a hash of the original.

@@ -139,6 +139,48 @@ fn an_escape_allows_only_the_character_that_it_stands_for() {
 }
 
 #[test]
+fn no_name_passes_for_another_by_spelling_out_its_escapes() {
+    let of_stream =
+        |stored: &'static str| (stream(stored), Access::new(Read, ResourceKind::Topic, of_queue("/", stored)));
+    let of_vhost = |vhost: &str| (stream("other"), Access::within(Read, Thing::Queue, vhost, "q"));
+    let of_channel = |name: &[u8]| (stream("other"), Access::channel(Read, name));
+    let things = [
+        ("db1%2Ex", of_stream("db1%2Ex")),
+        ("db1%252Ex", of_stream("db1%252Ex")),
+        ("db16.x", of_stream("db16%2Ex")),
+        ("db16%252Ex", of_stream("db16%252Ex")),
+        ("%FF", of_stream("%FF")),
+        ("%25FF", of_stream("%25FF")),
+        ("a%0Ab", of_stream("a%0Ab")),
+        ("a%250Ab", of_stream("a%250Ab")),
+        ("%", of_stream("%25")),
+        ("amq.shop%2Eeu.*", of_vhost("shop.eu")),
+        ("amq.shop%252Eeu.*", of_vhost("shop%2Eeu")),
+        ("%FE:channel", of_channel(b"\xfe")),
+        ("%25FE:channel", of_channel(b"%FE")),
+    ];
+    let (empty_key, to_empty_key) = of_stream("%");
+    for (name, (_, own)) in &things {
+        let early_denial = after([add(rule(All, "*")), add(rule(All, name).denied())]);
+        assert!(!early_denial.may(own), "deny {name} before it exists");
+        assert!(!after([empty_key.clone(), add(rule(All, name))]).may(&to_empty_key), "allow {name}");
+        for (other, (created, access)) in &things {
+            let allowed = after([created.clone(), add(rule(All, name))]);
+            assert_eq!(allowed.may(access), name == other, "allow {name}: {access:?}");
+            let denied = after([created.clone(), add(rule(All, "*")), add(rule(All, name).denied())]);
+            assert_eq!(denied.may(access), name != other, "deny {name}: {access:?}");
+        }
+    }
+    let group = AccessRule { resource: ResourceKind::Group, ..rule(Read, "aA") };
+    assert!(!after([add(group)]).may(&Access::group(Read, "a%41")));
+}
+
+#[test]
+fn an_expression_of_rabbitmq_sees_a_percent_sign_as_it_is() {
+    assert!(after([permit(scope("/"), "^100%$")]).may_write(Thing::Queue, "/", "100%"));
+}
+
+#[test]
 fn a_rule_that_can_never_match_is_refused() {
     let mut cluster = after([]);
     cluster.refuses(add(rule(Read, "*.dlq")), "only at the end");

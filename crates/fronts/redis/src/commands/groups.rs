@@ -1,12 +1,11 @@
 //! `XGROUP` and `XPENDING`.
 
-use highwater_service::streams::{Assigned, Pending, Placement, Span};
+use highwater_service::streams::{Assigned, Pending, Placement, Span, unescape};
 use highwater_types::ErrorCode;
 
 use super::Call;
 use crate::args::{self, Keyword, amount};
 use crate::error::{Error, Result};
-use crate::names::unescape;
 use crate::reply::Reply;
 
 const FORMS: [&str; 5] = [

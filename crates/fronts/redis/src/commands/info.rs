@@ -1,13 +1,14 @@
 //! `XINFO`. Some clients refuse an answer with a field that they do not know, or without one that they do.
 
-use highwater_service::streams::{Assigned, Assignee, GroupState, PENDING_MAX, Pending, Span, Stream, Summary};
+use highwater_service::streams::{
+    Assigned, Assignee, GroupState, PENDING_MAX, Pending, Span, Stream, Summary, unescape,
+};
 use highwater_types::RecordId;
 
 use super::Call;
 use super::groups::consumer_of;
 use crate::args::{Keyword, amount};
 use crate::error::{Error, Result};
-use crate::names::unescape;
 use crate::reply::Reply;
 
 const FORMS: [&str; 3] = ["XINFO STREAM key [FULL [COUNT count]]", "XINFO GROUPS key", "XINFO CONSUMERS key group"];

@@ -9,6 +9,7 @@ use highwater_types::{AccessRule, ResourceKind};
 use super::names::OtherNames;
 use super::{Access, Thing};
 use crate::image::MetadataImage;
+use crate::known_names;
 use crate::queue_names::{self, DEFAULT_EXCHANGE, OF_CHANNEL, OF_EXCHANGE, is_of_default_vhost};
 use crate::user::{MONITORING, POLICYMAKER};
 
@@ -42,7 +43,8 @@ impl MetadataImage {
     pub(super) fn permission_allows(&self, user: &str, access: &Access<'_>, names: &OtherNames<'_>) -> bool {
         let Some(prefix) = vhost_prefix(access) else { return false };
         let Some(permission) = self.permissions().at(user, prefix) else { return false };
-        let name = match names.known.as_deref() {
+        let known = names.known.as_deref().map(known_names::plain);
+        let name = match known.as_deref() {
             None if access.is_prefix && access.name == DEFAULT_VHOST => "",
             known => known.unwrap_or(&access.name),
         };

@@ -10,7 +10,8 @@ use highwater_types::{AccessRule, ResourceKind};
 
 use super::{Access, Thing};
 use crate::image::MetadataImage;
-use crate::queue_names::{self, OF_VALUES, has_suffix, is_of_default_vhost, is_rewritten, unescaped};
+use crate::known_names::{self, of_rule};
+use crate::queue_names::{self, OF_VALUES, has_suffix, is_of_default_vhost, is_rewritten};
 
 /// The names of a thing beside the one among topics.
 #[derive(Default)]
@@ -25,7 +26,7 @@ impl<'a> OtherNames<'a> {
     pub(super) fn of(image: &'a MetadataImage, access: &'a Access<'_>) -> Self {
         let mut names = Self::default();
         if access.resource == ResourceKind::Group && access.name.contains('%') {
-            names.add(unescaped(&access.name));
+            names.known = known_names::of_group(&access.name).map(Cow::Owned);
         } else if access.resource == ResourceKind::Topic
             && !access.is_prefix
             && is_rewritten(&access.name)
@@ -36,11 +37,11 @@ impl<'a> OtherNames<'a> {
                 |name: &&str| topic.origin.is_none() || queue_names::of_queue(DEFAULT_VHOST, name) == access.name;
             if let Some(name) = topic.settings.stream_name().filter(is_own) {
                 let of_values = name.strip_suffix(OF_VALUES);
-                names.add(unescaped(of_values.unwrap_or(name)));
+                names.add(known_names::of_stream(of_values.unwrap_or(name)));
                 names.further.extend(of_values.map(|key| Cow::Owned(queue_names::of_queue(DEFAULT_VHOST, key))));
             }
             if let Some(queue) = image.topology().queue_of_topic(topic.id) {
-                names.add(queue_names::known(&queue.vhost, &queue.name));
+                names.add(known_names::of_queue(&queue.vhost, &queue.name).into());
             }
         }
         if let Some(given) = &access.known {
@@ -67,7 +68,7 @@ impl<'a> OtherNames<'a> {
         {
             return false;
         }
-        text_for(rule, access).is_some_and(|text| is_about(&unescaped(text), rule.is_prefix, known, access.is_prefix))
+        text_for(rule, access).is_some_and(|text| is_about(&of_rule(text), rule.is_prefix, known, access.is_prefix))
     }
 
     /// Returns whether a rule is about anything that these names stand for.
@@ -85,15 +86,12 @@ impl<'a> OtherNames<'a> {
             }
             // The topic may get its stream or its queue later.
             !has_suffix(&rule.name)
-                && queue_names::topics_of(text, rule.is_prefix).iter().any(|topic| overlaps(topic, &access.name))
+                && known_names::topics_of(text, rule.is_prefix).iter().any(|topic| overlaps(topic, &access.name))
         };
         // The slash at the beginning of a denial may also be part of a name.
         let shortened = text_for(rule, access).filter(|text| *text != rule.name);
         let whole = (rule.name != DEFAULT_VHOST || !rule.is_prefix).then_some(rule.name.as_str());
-        whole
-            .into_iter()
-            .chain(shortened)
-            .any(|text| concerns(text) || (text.contains('%') && concerns(&unescaped(text))))
+        whole.into_iter().chain(shortened).any(|text| concerns(&of_rule(text)))
     }
 }
 

@@ -9,9 +9,8 @@ use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
-use crate::queue_names::{
-    OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_needless_escape, has_suffix, of_prefix, spells_out_default_vhost,
-};
+use crate::known_names::{has_needless_escape, spells_out_default_vhost};
+use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_suffix, of_prefix};
 use crate::record::MetadataRecord;
 use crate::user::User;
 
