@@ -26,7 +26,10 @@ impl Service {
 
     /// Describes a topic: its settings, and the status of each replica.
     pub(crate) async fn describe_topic(&self, request: v1::DescribeTopicRequest) -> Result<v1::DescribeTopicResponse> {
-        let topic = self.router.topic(&TopicName::new(&request.name)?)?;
+        let name = TopicName::new(&request.name)?;
+        // A replay reads only the partitions that it learns of here. Without a controller, the last metadata has to do.
+        Box::pin(self.controller.has_newest_image()).await;
+        let topic = self.router.topic(&name)?;
         let has_settings = self.may(&Access::topic(Operation::DescribeConfigs, &request.name));
         let settings = if has_settings { TopicSetting::all_of(&topic) } else { Vec::new() };
         let matters = |one: &TopicSetting| one.setting.definition().unit != Unit::Unused || !one.is_default;

@@ -43,9 +43,10 @@ impl Service {
     pub(crate) async fn read(&self, request: v1::ReadRequest) -> Result<Answer<v1::ReadResponse>> {
         let name = TopicName::new(&request.topic)?;
         let topic_id = self.identify_topic(&name, &request.topic_id).await?;
-        let mut answer = self.fetch(&request, self.may_forward()).await?.answer;
-        // The partition was found by the topic's name, which may have passed to another topic meanwhile.
+        let fetched = self.fetch(&request, self.may_forward()).await;
+        // The topic may have been deleted meanwhile. That is the reason for a failure, and makes an answer another topic's.
         self.check_topic_id(&name, topic_id).await?;
+        let mut answer = fetched?.answer;
         answer.message.topic_id = topic_id.to_string();
         let records = Delivered::Answer(&answer.message);
         self.tracer().deliver((&request.topic, request.partition), None, records);

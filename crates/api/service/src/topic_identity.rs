@@ -1,4 +1,5 @@
-//! Refuses a request whose offsets belong to an earlier topic of the same name.
+//! Finds out which topic a name stands for, also on a node whose metadata is behind. Refuses a request whose offsets belong
+//! to an earlier topic of the same name.
 
 use highwater_types::{ErrorCode, TopicId, TopicName};
 
@@ -6,9 +7,17 @@ use crate::Service;
 use crate::error::{ApiError, Result};
 
 impl Service {
+    /// Waits for the newest metadata if this node does not know a topic, because another node may just have created it.
+    pub(crate) async fn learn_of_topic(&self, name: &TopicName) {
+        if self.router.topic(name).is_err() {
+            Box::pin(self.controller.has_newest_image()).await;
+        }
+    }
+
     /// Returns the id of a topic. Fails if the request has given an id, and the topic has another one.
     pub(crate) async fn identify_topic(&self, name: &TopicName, given_id: &str) -> Result<TopicId> {
         if given_id.is_empty() {
+            self.learn_of_topic(name).await;
             return Ok(self.router.topic(name)?.id);
         }
         let invalid = |_| ApiError::invalid("topic_id is not a UUID; use the one that the cluster has returned");

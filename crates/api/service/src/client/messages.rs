@@ -87,6 +87,16 @@ impl Client {
         Ok(ReadableTopic { id: topic.id, partitions: topic.partition_count() })
     }
 
+    /// Does the same, also if another node has just created the topic. Fails if an id is given, and the topic has another.
+    pub fn identify_readable_topic<'a>(&'a self, name: &'a str, id: &'a str) -> BoxFuture<'a, Result<ReadableTopic>> {
+        Box::pin(async move {
+            let checked = check_name(name)?;
+            self.0.check("read", &Access::topic(Operation::Read, name))?;
+            let id = self.0.identify_topic(&checked, id).await?;
+            Ok(ReadableTopic { id, ..self.readable_topic(name)? })
+        })
+    }
+
     /// Returns the counts of the topics and queue groups that the client may see, and on request those of consumer
     /// groups.
     pub fn summary(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {

@@ -108,7 +108,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 24] = rows! { id;
+const RECORDS: [Row; 25] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
     check_close_clients() sync;
@@ -133,6 +133,7 @@ const RECORDS: [Row; 24] = rows! { id;
     });
     call_sqs_leader(Bytes::new());
     readable_topic(TOPIC) sync;
+    identify_readable_topic(TOPIC, "");
     find_offset(PARTITION, OffsetSpec::Latest, false);
     end_of_epoch(PARTITION, LeaderEpoch::new(0));
     delete_records(TOPIC, 0, None, Clock::system().instant());

@@ -24,10 +24,7 @@ impl Publications {
                 .clone()
                 .ok_or_else(|| ApiError::invalid("a publish request must contain at least one record"))?;
             let name = TopicName::new(topic)?;
-            if service.router.topic(&name).is_err() {
-                // The worker may just have created it through another node.
-                service.controller.has_newest_image().await;
-            }
+            service.learn_of_topic(&name).await;
             let count = service.router.topic(&name)?.partition_count();
             let partition =
                 partition.map_or_else(|| service.partition_chooser.of_record(&record, count), PartitionId::new);

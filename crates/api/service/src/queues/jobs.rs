@@ -43,11 +43,12 @@ impl Service {
             let local = |led| self.describe_led_message(led, group, offset, wait);
             let (topic, method) = (&request.topic, methods::DESCRIBE_MESSAGE);
             let answer = tokio::select! {
-                answer = self.at_partition(topic, request.partition, method, &request, local) => answer?,
+                answer = self.at_partition(topic, request.partition, method, &request, local) => answer,
                 () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
             };
-            // The partition was found by the topic's name, which may have passed to another topic meanwhile.
+            // The topic may have been deleted meanwhile. That is the reason for a failure, and makes an answer another job's.
             self.check_topic_id(&name, topic_id).await?;
+            let answer = answer?;
             let state = answer.status.as_ref().map(v1::MessageStatus::state);
             if left.is_zero() || matches!(state, Some(v1::MessageState::Done | v1::MessageState::Dead)) {
                 return Ok(answer);

@@ -27,6 +27,7 @@ impl Service {
         if positions.len() > limits::TOPIC_PARTITIONS_MAX as usize {
             return Err(ApiError::invalid("the request has more positions than a topic can have partitions"));
         }
+        self.learn_of_topic(&TopicName::new(&topic)?).await;
         let offsets = self.offsets_of(&topic, positions, self.may_ask_others()).await?;
         Ok(v1::LookupOffsetsResponse { offsets })
     }

@@ -8,6 +8,7 @@ mod progress;
 use std::rc::Rc;
 
 use highwater_metadata::CreateTopic;
+use highwater_proto::v1;
 use highwater_tests::Dice;
 use highwater_types::{ErrorCode, TopicName};
 
@@ -98,6 +99,40 @@ pub fn return_from_isolation(world: &mut World) {
     world.until("the node serves clients", |_| !node.peers.contact().refuses_clients());
     if let Err(error) = node.router.topic(&name) {
         world.history.object("no_stale_metadata", format!("node {odd} serves clients again, yet: {error}"));
+    }
+}
+
+/// A topic is created while a node is frozen, which may be the controller. A client's request waits at that node meanwhile.
+pub fn return_from_a_freeze(world: &mut World) {
+    if !world.form() {
+        return;
+    }
+    for (round, machine) in [1, 2, 3, 1, 2, 3].into_iter().enumerate() {
+        world.steps(3_000);
+        let name = format!("meanwhile-{round}");
+        let frozen = host::find(&mut world.hosts, machine).entrance().unwrap();
+        let other = host::find(&mut world.hosts, others(machine)[0]).entrance().unwrap();
+        host::find(&mut world.hosts, machine).hold(world.now);
+        let request = v1::CreateTopicRequest { name: name.clone(), partitions: 1, replicas: 1, ..Default::default() };
+        let knows_it = || other.client.readable_topic(&name).is_ok();
+        while !knows_it() {
+            let client = other.client.clone();
+            let request = request.clone();
+            let created = other.runtime.spawn(async move { client.create_topic(request).await });
+            assert!(world.until("the creation is answered", |_| created.is_finished()));
+        }
+        let answered = frozen.runtime.clone().spawn(async move {
+            if round < 3 {
+                return frozen.client.describe_topic(v1::DescribeTopicRequest { name }).await.map(drop);
+            }
+            frozen.client.identify_readable_topic(&name, "").await.map(drop)
+        });
+        host::find(&mut world.hosts, machine).release(world.now);
+        assert!(world.until("the request is answered", |_| answered.is_finished()));
+        let refusal = futures_util::FutureExt::now_or_never(answered).unwrap().unwrap().err();
+        if let Some(refusal) = refusal.filter(|error| !error.code.is_retryable()) {
+            world.history.object("no_stale_metadata", format!("node {machine} was frozen, and says: {refusal}"));
+        }
     }
 }
 

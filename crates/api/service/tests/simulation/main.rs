@@ -114,6 +114,11 @@ fn three_nodes_with_broken_links() {
 }
 
 #[test]
+fn a_node_that_was_frozen_knows_the_topics_of_that_time() {
+    run_seeds(THREE, links::return_from_a_freeze, 1);
+}
+
+#[test]
 fn many_elections_end_and_depose_no_healthy_leader() {
     run_seeds(THREE, many_elections::after_a_kill, 1);
 }

@@ -238,6 +238,26 @@ async fn events_resume_without_a_gap_and_end_with_their_topic() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reader_with_the_id_of_its_topic_does_not_resume_in_another() {
+    let fixture = Fixture::new().await;
+    let http = fixture.http();
+    http.post(PUBLISH, 0).await.is(201);
+    let id = http.get(READ).await.is(200)["topic_id"].as_str().unwrap().to_owned();
+    assert_eq!(http.get("/v1/topics/orders").await.is(200)["id"], id);
+    let paths = [READ, "/v1/topics/orders/events"].map(|path| format!("{path}?from=start&max=1&topic_id={id}"));
+    for path in &paths {
+        assert_eq!(http.get(path).await.status, 200, "{path}");
+    }
+    http.send("DELETE", "/v1/topics/orders", ()).await.is(204);
+    http.post("/v1/topics", json!({"name": "orders"})).await.is(201);
+    http.post(PUBLISH, 0).await.is(201);
+    for path in &paths {
+        let refused = http.get(path).await;
+        assert!(refused.status == 404 && refused.text.contains("was deleted"), "{path}: {refused:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_that_arrive_together_each_get_their_own_answer() {
     let fixture = Fixture::with_topic(&[("cleanup.policy", "compact")]).await;
     let http = &fixture.http();

@@ -17,6 +17,7 @@ use highwater_proto::internal::v1::{CommandSubmitted, ConfirmRevision, ControlRe
 use highwater_types::{ErrorCode, LogIndex, NodeId};
 
 use super::{ControllerError, ControllerHandle};
+use crate::raft::Leadership;
 
 /// The time for which a command is retried while there is no controller.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,11 +48,27 @@ impl ControllerHandle {
     /// Returns whether the image here includes everything that was committed before the call. Returns `false` also when
     /// that was not confirmed in time.
     pub async fn has_newest_image(&self) -> bool {
-        tokio::time::timeout(CONFIRM_TIMEOUT, self.confirm_image()).await.unwrap_or(false)
+        tokio::time::timeout(CONFIRM_TIMEOUT, self.confirm_image()).await.is_ok()
     }
 
-    async fn confirm_image(&self) -> bool {
-        let leadership = *self.replica.leadership().borrow();
+    /// Asks until a leader confirms, because a node that was frozen may first ask a former leader, or take itself for one.
+    async fn confirm_image(&self) {
+        let mut leadership = self.replica.leadership();
+        loop {
+            let seen = *leadership.borrow_and_update();
+            let is_confirmed = tokio::select! {
+                biased;
+                is_confirmed = self.confirm_image_at(seen) => is_confirmed,
+                Ok(()) = leadership.changed() => continue,
+            };
+            if is_confirmed {
+                return;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn confirm_image_at(&self, leadership: Leadership) -> bool {
         match leadership.leader {
             _ if leadership.is_leader => self.replica.read_barrier().await.is_ok(),
             Some(leader) => match self.ask(leader, Ask::ConfirmRevision(ConfirmRevision {})).await {

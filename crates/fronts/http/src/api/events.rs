@@ -52,6 +52,8 @@ pub(super) struct FollowOptions {
     partition: Vec<u32>,
     /// Ends the stream after this many messages.
     max: Option<u64>,
+    /// The `id` of the topic. The answer is then 404 if that topic has been deleted, even if a new one has its name.
+    topic_id: Option<String>,
 }
 
 type Read = (u32, Result<Answer<v1::ReadResponse>, ApiError>);
@@ -88,7 +90,7 @@ pub(super) async fn follow(
     Query(options): Query<FollowOptions>,
     headers: HeaderMap,
 ) -> Result<Response> {
-    let found = client.readable_topic(&topic)?;
+    let found = client.identify_readable_topic(&topic, &options.topic_id.unwrap_or_default()).await?;
     let follows_all = options.partition.is_empty();
     let partitions = if follows_all { (0..found.partitions).collect() } else { options.partition };
     let resumed = header_text(&headers, "last-event-id")?.filter(|id| !id.is_empty()).map(parse_id).transpose()?;

@@ -25,6 +25,9 @@ pub(super) struct ReadOptions {
     wait: Option<Period>,
     /// Return every value as `value_base64`, including the white space around JSON.
     base64: Option<bool>,
+    /// The `topic_id` of an earlier answer. The answer is then 404 if that topic has been deleted, even if a new one has
+    /// its name.
+    topic_id: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -34,6 +37,8 @@ struct Messages<'a> {
     next_offset: i64,
     /// The offset that the next published message gets.
     high_watermark: i64,
+    /// The topic to which these offsets belong.
+    topic_id: &'a str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unreadable: Vec<Unreadable>,
 }
@@ -66,8 +71,11 @@ pub(super) async fn read(
 ) -> Result<Response> {
     let (from, max) =
         (client.position(options.from.as_deref().unwrap_or("start"))?, count(options.max, 100, 10_000)? as usize);
-    let request =
-        v1::ReadRequest { wait_ms_max: wait_ms(options.wait)?, ..reading::request(&topic, partition, from, BYTES_MAX) };
+    let request = v1::ReadRequest {
+        wait_ms_max: wait_ms(options.wait)?,
+        topic_id: options.topic_id.unwrap_or_default(),
+        ..reading::request(&topic, partition, from, BYTES_MAX)
+    };
     let answer = client.read(request).await?;
     let read = &answer.message;
     let next_offset = read.records.get(max).map_or(read.next_offset, |next| next.offset);
@@ -77,6 +85,7 @@ pub(super) async fn read(
         messages: read.records.iter().take(max).map(|record| message(partition, record)).collect(),
         next_offset,
         high_watermark: read.high_watermark,
+        topic_id: &read.topic_id,
         unreadable: unreadable.map(|range| Unreadable::new(partition, range)).collect(),
     };
     let mut response = Json(messages).into_response();

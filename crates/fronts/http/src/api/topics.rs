@@ -60,6 +60,8 @@ pub(super) struct NewTopic {
 pub(super) struct Topic {
     name: String,
     partitions: Vec<Partition>,
+    /// Differs from that of an earlier topic with the same name.
+    id: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     settings: BTreeMap<String, String>,
 }
@@ -103,7 +105,7 @@ struct OpenTransaction {
 
 impl Topic {
     fn new(topic: Option<v1::Topic>, settings: Vec<v1::ConfigValue>) -> Self {
-        let v1::Topic { name, partitions, .. } = topic.unwrap_or_default();
+        let v1::Topic { name, id, partitions, .. } = topic.unwrap_or_default();
         let open = |v1::OpenTransaction { transactional_id, first_offset, open_ms }| OpenTransaction {
             transactional_id: Some(transactional_id).filter(|id| !id.is_empty()),
             first_offset,
@@ -133,7 +135,7 @@ impl Topic {
             }
         };
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();
-        Self { name, partitions: partitions.into_iter().map(partition).collect(), settings }
+        Self { name, partitions: partitions.into_iter().map(partition).collect(), id, settings }
     }
 }
 
