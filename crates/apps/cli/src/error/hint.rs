@@ -54,5 +54,7 @@ async fn hint(error: &CliError, connect: &ConnectArgs) -> Option<String> {
 }
 
 fn meant(typed: &str, known: &[String]) -> Option<String> {
-    nearest(typed, known.iter().map(String::as_str)).map(|meant| format!("did you mean '{meant}'?"))
+    let meant = nearest(typed, known.iter().map(String::as_str))?;
+    // A topic may have been created again since the error.
+    (meant != typed).then(|| format!("did you mean '{meant}'?"))
 }
