@@ -64,9 +64,22 @@ fn is_other_database(digits: &str) -> bool {
     !digits.starts_with('0') && digits.parse().is_ok_and(|database: u8| database < DATABASES)
 }
 
-/// Returns a known name with its own `%`, as it is shown and as RabbitMQ's permissions see it.
+/// Returns a known name with its own `%`, as it is shown.
 pub(crate) fn plain(known: &str) -> Cow<'_, str> {
     if known.contains('%') { known.replace("%25", "%").into() } else { known.into() }
+}
+
+/// Returns the part of a known name before the first escape of a byte or a dot, if it has one.
+pub(crate) fn before_escaped_byte(known: &str) -> Option<&str> {
+    let (index, _) = known.match_indices('%').find(|(index, _)| !known[*index..].starts_with("%25"))?;
+    Some(&known[..index])
+}
+
+/// Returns whether a rule ends with the first bytes of a character. Names are compared by whole characters.
+pub(crate) fn ends_within_character(name: &str) -> bool {
+    let bytes = decode(name);
+    let Some(last) = bytes.utf8_chunks().last() else { return false };
+    std::str::from_utf8(last.invalid()).is_err_and(|error| error.error_len().is_none())
 }
 
 /// Returns the topics that the queue and the stream with a known name would have; with `is_prefix`, how they would begin.

@@ -177,7 +177,15 @@ fn no_name_passes_for_another_by_spelling_out_its_escapes() {
 
 #[test]
 fn an_expression_of_rabbitmq_sees_a_percent_sign_as_it_is() {
-    assert!(after([permit(scope("/"), "^100%$")]).may_write(Thing::Queue, "/", "100%"));
+    let opens = |pattern: &str, stored: &str| {
+        after([stream(stored), permit(scope("/"), pattern)]).may(&Access::topic(Read, &of_queue("/", stored)))
+    };
+    assert!(opens("^r%FF$", "r%25FF"));
+    assert!(!opens("^r%FF$", "r%FF"));
+    assert!(!opens("^db1%2Ex$", "db1%2Ex"));
+    assert!(opens("^r.*", "r%FF"));
+    assert!(opens(".*", "%"), "the empty key");
+    assert!(!opens("", "%"));
 }
 
 #[test]
@@ -192,10 +200,11 @@ fn a_rule_that_can_never_match_is_refused() {
         cluster.refuses(add(rule(Read, name)), "as they are");
     }
     cluster.refuses(add(rule(Read, "db1%2En:channel")), "as they are");
+    cluster.refuses(add(rule(Read, "a%C2*")), "within a character");
     for name in ["amq./.orders", "amq.%2F.orders", "amq./.*"] {
         cluster.refuses(add(rule(Read, name)), "have no prefix");
     }
-    for name in ["db1%2Ex", "/db1%2E*", "amq.shop%2E*", "w%252Ex", "100%"] {
+    for name in ["db1%2Ex", "/db1%2E*", "amq.shop%2E*", "w%252Ex", "100%", "a%C2", "a%C2%85*", "a%FF*"] {
         cluster.run(add(rule(Read, name))).unwrap();
     }
     cluster.refuses(add(rule(Read, "highwater:orders:0")), "the rules of its topic");

@@ -43,17 +43,21 @@ impl MetadataImage {
     pub(super) fn permission_allows(&self, user: &str, access: &Access<'_>, names: &OtherNames<'_>) -> bool {
         let Some(prefix) = vhost_prefix(access) else { return false };
         let Some(permission) = self.permissions().at(user, prefix) else { return false };
-        let known = names.known.as_deref().map(known_names::plain);
-        let name = match known.as_deref() {
+        let name = match names.known.as_deref() {
             None if access.is_prefix && access.name == DEFAULT_VHOST => "",
             known => known.unwrap_or(&access.name),
         };
         let name = if prefix.is_empty() { name } else { after_vhost(name).unwrap_or(name) };
+        // An expression cannot spell such an escape, so it has to cover all names with the same beginning.
+        let beginning = known_names::before_escaped_byte(name);
+        let name = &*known_names::plain(beginning.unwrap_or(name));
         permission.of(access.operation).iter().any(|expression| match access.thing {
             Thing::Vhost => true,
             Thing::Policies | Thing::Accounts => false,
             Thing::QueueByDefaultExchange if expression.matches(DEFAULT_EXCHANGE) => true,
-            _ if access.is_prefix => expression.matches_all_with(name),
+            _ if access.is_prefix || beginning.is_some() => expression.matches_all_with(name),
+            // The empty expression allows nothing, although it matches the empty key.
+            Thing::Plain if name.is_empty() => expression.matches_all_with(name) && expression.matches(name),
             // A permission for the one queue `news` is none for the channel.
             Thing::Channel => expression.matches_all_with(name.strip_suffix(OF_CHANNEL).unwrap_or(name)),
             Thing::Exchange => expression.matches(name.strip_suffix(OF_EXCHANGE).unwrap_or(name)),

@@ -9,7 +9,7 @@ use super::done;
 use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
-use crate::known_names::{has_needless_escape, spells_out_default_vhost};
+use crate::known_names::{ends_within_character, has_needless_escape, spells_out_default_vhost};
 use crate::queue_names::{OF_CHANNEL, OF_EXCHANGE, OF_PARTITION, has_suffix, of_prefix};
 use crate::record::MetadataRecord;
 use crate::user::User;
@@ -78,6 +78,9 @@ fn never_matches(rule: &AccessRule) -> Option<&'static str> {
             "write letters, digits, '-', '_' and '.' as they are; %2E is only for a dot in the name of a virtual host, or \
              after the dbN of a key. Write a '%' that is part of the name as %25",
         );
+    }
+    if rule.resource == ResourceKind::Topic && rule.is_prefix && ends_within_character(&rule.name) {
+        return Some("this prefix ends within a character of UTF-8; end it before that character, or after it");
     }
     if rule.resource == ResourceKind::Topic && spells_out_default_vhost(&rule.name) {
         return Some("the queues and exchanges of the virtual host '/' have no prefix; leave out 'amq./.'");
