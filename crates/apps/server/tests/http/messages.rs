@@ -247,6 +247,7 @@ async fn a_reader_with_the_id_of_its_topic_does_not_resume_in_another() {
     let paths = [READ, "/v1/topics/orders/events"].map(|path| format!("{path}?from=start&max=1&topic_id={id}"));
     for path in &paths {
         assert_eq!(http.get(path).await.status, 200, "{path}");
+        http.get(&path.replace(&id, "")).await.is(400);
     }
     http.send("DELETE", "/v1/topics/orders", ()).await.is(204);
     http.post("/v1/topics", json!({"name": "orders"})).await.is(201);

@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use utoipa::IntoParams;
 
-use super::extract::{Path, Query, header_text};
+use super::extract::{Path, Query, header_text, topic_id};
 use super::read::Unreadable;
 use crate::client::Client;
 use crate::message::Message;
@@ -90,7 +90,7 @@ pub(super) async fn follow(
     Query(options): Query<FollowOptions>,
     headers: HeaderMap,
 ) -> Result<Response> {
-    let found = client.identify_readable_topic(&topic, &options.topic_id.unwrap_or_default()).await?;
+    let found = client.identify_readable_topic(&topic, &topic_id(options.topic_id)?).await?;
     let follows_all = options.partition.is_empty();
     let partitions = if follows_all { (0..found.partitions).collect() } else { options.partition };
     let resumed = header_text(&headers, "last-event-id")?.filter(|id| !id.is_empty()).map(parse_id).transpose()?;

@@ -142,6 +142,14 @@ pub(super) fn wait_ms(wait: Option<Period>) -> Result<u32> {
     ms.ok_or_else(|| Problem::invalid("wait must be at most 30s; repeat the request to wait longer"))
 }
 
+/// Returns the parameter `topic_id` as the service takes it: empty if it is not given.
+pub(super) fn topic_id(given: Option<String>) -> Result<String> {
+    if given.as_deref() == Some("") {
+        return Err(Problem::invalid("topic_id is empty; give the id of the topic, or leave the parameter out"));
+    }
+    Ok(given.unwrap_or_default())
+}
+
 /// Returns how many messages a request asks for.
 pub(super) fn count(max: Option<u32>, default: u32, limit: u32) -> Result<u32> {
     let max = Some(max.unwrap_or(default)).filter(|max| (1..=limit).contains(max));

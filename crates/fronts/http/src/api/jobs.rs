@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::dead::History;
-use super::extract::{Json, Path, Period, Query, wait_ms};
+use super::extract::{Json, Path, Period, Query, topic_id, wait_ms};
 use super::publish::{MessageOptions, Stored, one_message};
 use super::queues::{Named, QueuePath};
 use crate::client::Client;
@@ -124,7 +124,7 @@ pub(super) async fn describe_job(
 ) -> Result<Response> {
     let JobPath { topic, group, partition, offset } = job;
     let wait_ms_max = wait_ms(options.wait)?;
-    let topic_id = options.topic_id.unwrap_or_default();
+    let topic_id = topic_id(options.topic_id)?;
     let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max, topic_id };
     let answer = client.describe_message(request).await?;
     let status = answer.status.unwrap_or_default();

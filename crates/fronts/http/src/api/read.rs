@@ -5,7 +5,7 @@ use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::extract::{Json, Path, Period, Query, count, wait_ms};
+use super::extract::{Json, Path, Period, Query, count, topic_id, wait_ms};
 use crate::client::Client;
 use crate::message::Message;
 use crate::problem::Result;
@@ -73,7 +73,7 @@ pub(super) async fn read(
         (client.position(options.from.as_deref().unwrap_or("start"))?, count(options.max, 100, 10_000)? as usize);
     let request = v1::ReadRequest {
         wait_ms_max: wait_ms(options.wait)?,
-        topic_id: options.topic_id.unwrap_or_default(),
+        topic_id: topic_id(options.topic_id)?,
         ..reading::request(&topic, partition, from, BYTES_MAX)
     };
     let answer = client.read(request).await?;
