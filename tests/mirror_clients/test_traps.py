@@ -282,6 +282,8 @@ def test_a_short_topic_that_is_created_again_without_ids_is_not_spliced(start, m
             nodes.command(command.format(name))
         until("the topic stops", lambda: mirror.topic()["state"] == "failed")
         mirror.reach(2)
+        warned = mirror.nodes.output(f"mirror failover {name} --dry-run")
+        assert f"the copy of '{name}' has stopped" in warned
 
 
 def test_a_topic_with_many_partitions_gets_no_more_of_the_rate(start, mirror, name):

@@ -48,6 +48,20 @@ fn keep_source_ends(after: &mut Mirror, before: &Mirror) {
     }
 }
 
+/// The figures of such a topic are from before it stopped, so they can look as if nothing were missing.
+fn warn_of_stopped_topics(mirror: &Mirror) {
+    if !has(mirror, &["failed"]) {
+        return;
+    }
+    for topic in mirror.topics.iter().filter(|topic| topic.state == "failed") {
+        remark(format_args!(
+            "the copy of '{}' has stopped, so it may lack more records than its figures say",
+            topic.name
+        ));
+    }
+    mirror.problems.iter().for_each(|problem| remark(&problem.text));
+}
+
 impl TakeoverArgs {
     pub(super) async fn run(&self, admin: &Admin, action: MirrorAction, accept_loss: bool) -> Result<(), CliError> {
         let Selection { name, topics, dry_run, output } = &self.selection;
@@ -60,6 +74,7 @@ impl TakeoverArgs {
                 let verb = if *dry_run { "would open" } else { "opening" };
                 let topics = count(changed.len(), "topic");
                 remark(format_args!("{verb} {topics}; the copy is {} behind", lag(before.lag_ms)));
+                warn_of_stopped_topics(&before);
             }
         }
         if *dry_run {
