@@ -199,7 +199,7 @@ bench-tiered *OPTIONS:
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}
 
-# compare the queues of two binaries over every protocol, in twelve minutes: just compare-queues OLD NEW --nodes 3
+# compare two binaries over every protocol, in eighteen minutes: just compare-queues OLD NEW --nodes 3
 compare-queues OLD NEW *OPTIONS:
     bench/compare-queues {{ OLD }} {{ NEW }} {{ OPTIONS }}
 

@@ -94,5 +94,5 @@ def pair(data: Path, binary: Path, minio_bin: Path, settings: str = "") -> Itera
         wait_until("MinIO is ready", lambda: run(health, TIMEOUT_SECONDS).endswith("200"))
         run([*SIGNED_CURL, "--request", "PUT", url], TIMEOUT_SECONDS)
         bucket = f'[bucket]\nurl = "s3://{BUCKET}"\nendpoint = "http://{address}"\nregion = "{REGION}"\n'
-        systems.highwater(node, binary, with_amqp=True, settings=bucket + settings)
+        systems.highwater(node, binary, fronts=["amqp"], settings=bucket + settings)
         yield Pair(binary, node, minio, url)

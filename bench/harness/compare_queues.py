@@ -1,4 +1,4 @@
-"""Compare the queues of two binaries of Highwater over every protocol, in interleaved rounds."""
+"""Compare the rates and the CPU time of two binaries of Highwater over every protocol, in interleaved rounds."""
 
 import argparse
 import contextlib
@@ -6,15 +6,16 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from typing import NamedTuple
 
-from . import cells, groups, install, options, perftest, plan, sqs, systems
+from . import cells, groups, install, options, perftest, plan, redis, sqs, systems
 from .commands import RunError
 from .driver import Driver
 from .loads import Generator, highwater_queue, wait_until_ready
 from .results import Results
 from .rounds import Measure, interleave
 from .server import Server
-from .tables import RATE
+from .tables import CPU, RATE
 
 NEW, OLD = BINARIES = "new", "old"
 MESSAGES = 100_000
@@ -64,26 +65,49 @@ def _share(target: Target) -> Measure:
     return partial(driver.run, size, target.scaled(records), consumers)
 
 
-PHASES = {f"{phase}_per_s": label for phase, label in sqs.PHASES.items()}
-BACKLOG = {"published_per_s": "publish", RATE: "receive and ack"}
-LOADS: dict[str, tuple[Callable[[Target], Measure], dict[str, str]]] = {
-    "sqs": (partial(_batches, "sqs"), PHASES),
-    "http": (partial(_batches, "http"), PHASES),
+def _kafka(verb: str, target: Target) -> Measure:
+    return target.generated(verb, "kafka", "kafka", f"-partitions 16 -replicas {target.arguments.nodes}")
+
+
+def _redis(target: Target) -> Measure:
+    return target.generated("streams", "redis", "redis", redis.LOAD)
+
+
+class Row(NamedTuple):
+    """A step of a load, and the names of its figures. Not every load reports the server's CPU time."""
+
+    label: str
+    rate: str
+    cpu: str | None = None
+
+
+def _phases(labels: dict[str, str]) -> list[Row]:
+    return [Row(label, f"{phase}_per_s", f"{phase}_server_s") for phase, label in labels.items()]
+
+
+BACKLOG = [Row("publish", "published_per_s"), Row("receive and ack", RATE, CPU)]
+LOADS: dict[str, tuple[Callable[[Target], Measure], list[Row]]] = {
+    "sqs": (partial(_batches, "sqs"), _phases(sqs.PHASES)),
+    "http": (partial(_batches, "http"), _phases(sqs.PHASES)),
     "grpc": (_grpc, BACKLOG),
     "amqp": (_amqp, BACKLOG),
-    "perftest": (_perftest, {"received": "publish, receive and ack"}),
-    "share": (_share, {"rate": "receive and ack"}),
+    "redis": (_redis, _phases(redis.PHASES)),
+    "kafka-produce": (partial(_kafka, "produce"), [Row("16 partitions", RATE, CPU)]),
+    "kafka-consume": (partial(_kafka, "consume"), [Row("16 partitions", RATE, CPU)]),
+    "perftest": (_perftest, [Row("publish, receive and ack", "received")]),
+    "share": (_share, [Row("receive and ack", "rate")]),
 }
-"""How each load is prepared, and the labels of its figures."""
+"""How each load is prepared, and its rows."""
 
 
 def measure(load: str, arguments: argparse.Namespace, results: Results) -> None:
     """Run all rounds of a load on two new clusters."""
     prepare, cases = LOADS[load][0], {}
+    fronts = ["amqp", "redis"] if load == "redis" else ["amqp"]
     with contextlib.ExitStack() as stack:
         for name, binary in ((OLD, arguments.old), (NEW, arguments.new)):
             server = stack.enter_context(contextlib.closing(Server(options.data_directory(arguments.cache))))
-            systems.highwater(server, binary, arguments.nodes, with_amqp=True)
+            systems.highwater(server, binary, arguments.nodes, fronts=fronts)
             wait_until_ready(binary, server)
             try:
                 cases[name] = prepare(Target(server, stack, arguments))
@@ -94,13 +118,17 @@ def measure(load: str, arguments: argparse.Namespace, results: Results) -> None:
 
 
 def comparison(results: Results) -> str:
-    """Return a table of medians, with the ratio of the new binary to the old one."""
-    rows = [
-        (f"{load}: {label}, {cells.rounds(series.values())}", load, figure)
-        for load, series in results.loads.items()
-        for figure, label in LOADS[load][1].items()
-    ]
-    return cells.comparison(results, "messages/s", BINARIES, rows)
+    """Return tables of the medians of rates and of CPU time, with the ratio of the new binary to the old one."""
+    rates, costs = [], []
+    for load, series in results.loads.items():
+        for row in LOADS[load][1]:
+            label = f"{load}: {row.label}, {cells.rounds(series.values())}"
+            rates.append((label, load, row.rate))
+            if row.cpu:
+                unit = "GiB" if row.cpu == CPU else "million messages"
+                costs.append((f"{label}, per {unit}", load, row.cpu))
+    tables = {"messages/s": rates, "server CPU s": costs}
+    return "\n\n".join(cells.comparison(results, title, BINARIES, rows) for title, rows in tables.items() if rows)
 
 
 def main() -> int:

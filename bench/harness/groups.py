@@ -70,7 +70,7 @@ def report(results: Results) -> pages.Report:
 def start(stack: contextlib.ExitStack, data: Path, binary: Path, jars: Path) -> dict[str, Server]:
     """Start both servers, which end with the stack."""
     ours, theirs = (stack.enter_context(contextlib.closing(Server(data))) for _ in range(2))
-    systems.highwater(ours, binary, with_amqp=True)
+    systems.highwater(ours, binary, fronts=["amqp"])
     systems.kafka(theirs, jars)
     return {HIGHWATER: ours, KAFKA: theirs}
 

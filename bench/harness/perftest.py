@@ -108,7 +108,7 @@ def measure(arguments: argparse.Namespace) -> Results:
         "Runs": f"{rounds} interleaved rounds of {seconds} s; the first {seconds // 3} s count only as CPU time",
     }
     with contextlib.closing(Server(data)) as ours, contextlib.closing(Server(data)) as theirs:
-        systems.highwater(ours, binary, with_amqp=True)
+        systems.highwater(ours, binary, fronts=["amqp"])
         systems.rabbitmq(theirs, rabbitmq.path)
         targets = {HIGHWATER: (ours, "quorum"), QUORUM: (theirs, "quorum"), CLASSIC: (theirs, "classic")}
         cases = {

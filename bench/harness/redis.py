@@ -22,6 +22,7 @@ PHASES = {
 }
 RATES, MEMORY = "rates", "memory"
 ENTRY_BYTES = 1_000
+LOAD = "-clients 50 -size 100"
 
 
 def report(results: Results) -> pages.Report:
@@ -42,11 +43,10 @@ def report(results: Results) -> pages.Report:
 @contextlib.contextmanager
 def node(data: Path, binary: Path) -> Iterator[Server]:
     """Run a node, with Redis's protocol for the load generator."""
-    [address] = free_addresses(1)
     with contextlib.closing(Server(data)) as server:
-        systems.highwater(server, binary, with_amqp=True, settings=f'redis.listen = "{address}"')
+        systems.highwater(server, binary, fronts=["amqp", "redis"])
         wait_until_ready(binary, server)
-        server.addresses = {"redis": [address]}
+        server.addresses = {"redis": server.addresses["redis"]}
         yield server
 
 
@@ -85,7 +85,7 @@ def measure(arguments: argparse.Namespace) -> Results:
         redis(data, programs) as default,
     ):
         servers = zip(SYSTEMS, (ours, synced, default), strict=True)
-        cases = {name: partial(generator.run, it, "streams", "-clients 50 -size 100") for name, it in servers}
+        cases = {name: partial(generator.run, it, "streams", LOAD) for name, it in servers}
         interleave({RATES: cases}, results, rounds)
     interleave({MEMORY: {HIGHWATER: partial(memory_by_size, program, data, binary, count)}}, results, 1)
     return results

@@ -92,7 +92,7 @@ class Soak:
             run(["mount", "-t", "tmpfs", "-o", f"size={arguments.disk_mib}m,mode=700", "tmpfs", disk], COMMAND_SECONDS)
             stack.callback(run, ["umount", "--lazy", disk], COMMAND_SECONDS)
         settings = '[data]\nfree_bytes_min = "32MiB"\n'
-        systems.highwater(self.cluster, arguments.binary, NODES, with_amqp=True, settings=settings)
+        systems.highwater(self.cluster, arguments.binary, NODES, fronts=["amqp"], settings=settings)
         wait_until_ready(arguments.binary, self.cluster)
         self.module = [str(python), "-B", "-m"]
         self.env = {

@@ -54,7 +54,7 @@ class Node:
     def start(self) -> None:
         """Start the server, and note what it stores without any queue."""
         if self.system.is_highwater:
-            systems.highwater(self.server, self.system.path, with_amqp=True)
+            systems.highwater(self.server, self.system.path, fronts=["amqp"])
             wait_until_ready(self.system.path, self.server)
             self._own_logs = set((self._data / "logs").iterdir())
         else:

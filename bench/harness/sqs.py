@@ -58,7 +58,7 @@ def report(results: Results) -> pages.Report:
 def node(data: Path, binary: Path, settings: str = "") -> Iterator[Server]:
     """Run a node, with SQS as the protocol for the load generator."""
     with contextlib.closing(Server(data)) as server:
-        systems.highwater(server, binary, with_amqp=True, settings=settings)
+        systems.highwater(server, binary, fronts=["amqp"], settings=settings)
         # Unlike the load generator, a command waits until the node serves.
         highwater_command(binary, server, "topic list")
         server.addresses = {"sqs": server.addresses["http"]}

@@ -3,6 +3,7 @@
 import base64
 import os
 import uuid
+from collections.abc import Sequence
 from pathlib import Path
 
 from .commands import run
@@ -21,21 +22,23 @@ KAFKA_JVM_OPTIONS = [
 ]
 
 
-def highwater(server: Server, binary: Path, nodes: int = 1, *, with_amqp: bool = False, settings: str = "") -> None:
-    """Start one process for each node. AMQP is optional, because earlier releases do not know its option."""
-    addresses = free_addresses(5 * nodes)
-    grpc, kafka_addresses, http, cluster, amqp = (addresses[kind::5] for kind in range(5))
+def highwater(server: Server, binary: Path, nodes: int = 1, *, fronts: Sequence[str] = (), settings: str = "") -> None:
+    """Start one process for each node. `fronts` adds "amqp" or "redis", whose options earlier releases do not know."""
+    kinds = ["kafka", "grpc", "http", *fronts, "peer"]
+    addresses = free_addresses(len(kinds) * nodes)
+    listeners = {kind: addresses[index :: len(kinds)] for index, kind in enumerate(kinds)}
+    cluster = listeners["peer"]
     voters = ["--set", f"cluster.first_voters={','.join(cluster)}"] if nodes > 1 else []
     env = {name: value for name, value in os.environ.items() if not name.startswith("HIGHWATER_")}
     config = server.directory / "highwater.toml"
     config.write_text(settings)
     for node in range(nodes):
-        clients = ["--listen", grpc[node], "--kafka-listen", kafka_addresses[node], "--http-listen", http[node]]
-        clients += ["--amqp-listen", amqp[node]] if with_amqp else []
-        options = ["--data", f"node-{node}", "--peer-listen", cluster[node], *clients, *voters]
+        options = ["--data", f"node-{node}", *voters]
+        for kind in kinds:
+            options += ["--listen" if kind == "grpc" else f"--{kind}-listen", listeners[kind][node]]
         server.spawn([binary, "server", "--config", config, *options], env)
-    server.addresses = {"kafka": kafka_addresses, "grpc": grpc, "http": http, "amqp": amqp if with_amqp else []}
-    server.wait_for(*kafka_addresses, *grpc)
+    server.addresses = listeners
+    server.wait_for(*listeners["kafka"], *listeners["grpc"])
 
 
 def kafka(server: Server, jars: Path, nodes: int = 1) -> None:
