@@ -52,12 +52,52 @@ def test_a_user_without_rules_sees_and_changes_nothing(node, key):
         "XADD @ * a 1|XLEN @|XRANGE @ - +|XREAD STREAMS @ 0|XREADGROUP GROUP g c STREAMS @ >|XACK @ g #|XDEL @ #|DEL @"
         "|XTRIM @ MAXLEN 0|XGROUP CREATE @ h 0|XGROUP DESTROY @ g|XGROUP SETID @ g $|XPENDING @ g|XINFO STREAM @"
         "|XCLAIM @ g c 0 #|EXPIRE @ 1|PUBLISH @ x|SUBSCRIBE @|PSUBSCRIBE *|SET @ x NX|ZADD @ 1 x|XADD new * a 1"
+        "|GET @|ZCARD @|ZRANGE @ 0 -1|ZRANGEBYSCORE @ 0 1 LIMIT 0 0|ZSCORE @ x|ZREM @ x|MEMORY USAGE @"
     )
     for command in commands.replace("@", key).replace("#", entry).split("|"):
         with pytest.raises(redis.exceptions.NoPermissionError):
             client.execute_command(*command.split())
     assert client.keys() == []
+    assert client.info("keyspace") == {}
+    client.flushall()
+    assert admin_of(node).xlen(key) == 1
     audited(node, user=key)
+
+
+def test_a_flush_deletes_all_keys_that_a_user_sees_or_none(node, key):
+    admin = admin_of(node)
+    for name in ("hidden", "own:a", "shared"):
+        fill(admin, f"{key}-{name}", 1)
+    client = user_with(node, key, f"all topic:{key}-own:*")
+    client.zadd(f"{key}-own:later", {"job": 1})
+    client.flushdb()
+    assert sorted(admin.keys(f"{key}*")) == [f"{key}-hidden", f"{key}-shared"]
+    assert client.zcard(f"{key}-own:later") == 0
+    client.xadd(f"{key}-own:a", {"a": "1"})
+    node.command(f"acl allow {key} read topic:{key}-shared")
+    with pytest.raises(redis.exceptions.NoPermissionError, match="shared"):
+        client.flushdb()
+    assert len(admin.keys(f"{key}*")) == 3
+
+
+def test_adding_to_another_topic_takes_the_permission_to_write(node, key):
+    node.command(f"topic create {key} --partitions 1")
+    client = user_with(node, key, f"read topic:{key}")
+    for name in (key, f"highwater:{key}:0"):
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.xadd(name, {"value": "x"})
+    node.command(f"acl allow {key} write topic:{key}")
+    assert client.xadd(key, {"value": "x"}) == "1-0"
+
+
+def test_a_user_sees_and_unblocks_only_its_own_connections(node, key):
+    admin, client = admin_of(node), user_with(node, key)
+    number = admin.client_id()
+    assert {it["user"] for it in client.client_list()} == {key}
+    assert {key, "admin"} <= {it["user"] for it in admin.client_list()}
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        client.client_unblock(number)
+    assert admin.client_unblock(client.client_id()) is False
 
 
 def test_a_worker_needs_no_more_than_read_and_cannot_delete(node, key):

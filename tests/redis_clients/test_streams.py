@@ -160,7 +160,7 @@ def test_a_lock_of_redis_py_has_one_holder(here, there, key):
 
 
 def test_other_commands_say_what_this_server_has(here):
-    for command in ["GET k", "SET k v", "LPUSH k v", "HSET k f v", "EVAL return 0", "WATCH k"]:
+    for command in ["INCR k", "SET k v", "LPUSH k v", "HSET k f v", "EVAL return 0", "WATCH k"]:
         with pytest.raises(ResponseError, match="streams and channels only"):
             here.execute_command(*command.split())
 

@@ -128,6 +128,11 @@ impl Client {
         self.0.check("close_client", &Access::cluster(Operation::Alter))
     }
 
+    /// Returns whether the client may see the connections of a user.
+    pub fn sees_connection(&self, user: Option<&str>) -> bool {
+        self.0.sees_connection(user)
+    }
+
     /// Returns the time since the node has started.
     pub fn uptime(&self) -> Duration {
         self.0.cluster_description.uptime()

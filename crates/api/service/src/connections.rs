@@ -48,6 +48,8 @@ pub(crate) struct Notes {
     is_of_node: AtomicBool,
     /// The sum of its [`ConnectionMemory`].
     held_bytes: AtomicUsize,
+    /// The lowest number of replicas among the topics that it has changed as streams.
+    replicas_min: Mutex<Option<u32>>,
     streams: Mutex<Vec<Weak<Work>>>,
     polls: Mutex<VecDeque<(Work, Instant)>>,
     pub(crate) closing: CancellationToken,
@@ -272,6 +274,24 @@ impl Service {
         let work = known.and_then(|place| polls.remove(place)).map_or_else(new, |(work, _)| work);
         polls.truncate(POLLERS_MAX - 1);
         polls.push_front((work, now));
+    }
+
+    /// Notes that the client changes a topic with so many replicas.
+    pub(crate) fn note_write(&self, replicas: u32) {
+        let Some(notes) = &self.identity().notes else { return };
+        let mut lowest = locked(&notes.replicas_min);
+        *lowest = Some(lowest.map_or(replicas, |earlier| earlier.min(replicas)));
+    }
+
+    /// Returns how many replicas beside the leader have confirmed each of the noted writes that was answered.
+    pub(crate) fn confirming_followers(&self) -> usize {
+        let noted = self.identity().notes.as_ref().and_then(|notes| *locked(&notes.replicas_min));
+        let replicas = match noted {
+            Some(replicas) => replicas as usize,
+            None => self.router.image().nodes().count(),
+        };
+        // A majority is one more than half, and the leader is one of them.
+        replicas / 2
     }
 
     /// Returns whether the client may see the connections of a user.

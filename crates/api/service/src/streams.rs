@@ -19,6 +19,7 @@ mod keys;
 mod leader;
 mod other_topics;
 mod turns;
+mod values;
 
 use std::sync::Arc;
 
@@ -33,14 +34,15 @@ pub use highwater_metadata::stream_names::{DATABASES, escape, split_database, un
 
 pub(crate) use self::appender::{Appenders, Foreign};
 pub use self::calls::{
-    Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, NewEntry, References, Refused, Removal, Span, Summary,
-    Trim, ValueKind,
+    Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, Lock, MemberRange, NewEntry, References, Refused,
+    Removal, Span, Summary, Trim, ValueKind,
 };
 pub(crate) use self::calls::{StreamCall, StreamReply};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
 pub(crate) use self::leader::{answer, keep_last_id};
 pub(crate) use self::other_topics::Ids;
+pub use self::other_topics::{NewRecord, OtherTopic};
 use self::other_topics::{no_stream, partition_named};
 use crate::queues::{Call, Declared, Worker};
 use crate::{ApiError, Result, Service};
@@ -92,6 +94,16 @@ fn name_of(topic: &Topic) -> Option<&str> {
     Some(if topic_of(name) == topic.name.as_str() { name } else { topic.name.as_str() })
 }
 
+/// Returns the key of the stream that a topic stores. A lock or a sorted set does not count.
+pub(crate) fn key_of(topic: &Topic) -> Option<&str> {
+    name_of(topic).filter(|name| !name.ends_with(OF_VALUES))
+}
+
+/// Returns the topic that a stream would have whose key a person has written, as it is shown or as in a rule.
+pub fn topic_of_key(key: &str) -> String {
+    topic_of(&known_names::stream_of_key(key))
+}
+
 impl Service {
     pub(crate) fn stream_named(&self, name: String) -> Result<Stream> {
         if name.is_empty()
@@ -111,8 +123,7 @@ impl Service {
     pub(crate) fn stream_names(&self) -> Result<Vec<String>> {
         self.check_contact("list_streams")?;
         let topics = self.visible_topics();
-        let names = topics.iter().filter_map(|topic| name_of(topic)).filter(|name| !name.ends_with(OF_VALUES));
-        Ok(names.map(str::to_owned).collect())
+        Ok(topics.iter().filter_map(|topic| key_of(topic)).map(str::to_owned).collect())
     }
 }
 
@@ -191,6 +202,12 @@ impl Stream {
     ) -> Result<Option<StreamReply>> {
         let found = if call.needs_stream() { self.find(kind)?.map(|topic| (topic, 0)) } else { self.find_entries()? };
         let Some((topic, partition)) = found else { return Ok(None) };
+        if let Some((level, what)) = call.later_level() {
+            self.service.require(level, what)?;
+        }
+        if !call.only_reads() && !call.only_waits() {
+            self.service.note_write(topic.replicas);
+        }
         let (id, ids, router) = (topic.id, Ids::of_topic(&topic), &self.service.router);
         if let Some((group, _)) = &names
             && ids == Ids::OfOffsets

@@ -1,5 +1,6 @@
 //! The table of commands, and what a handler gets.
 
+mod additions;
 mod channels;
 mod claims;
 mod client;
@@ -7,10 +8,13 @@ mod entries;
 mod groups;
 mod info;
 mod keys;
+mod locks;
 mod login;
+mod other_clients;
 mod read;
 mod server;
-mod values;
+mod sorted_sets;
+mod statistics;
 pub(crate) mod writes;
 
 use futures_util::future::BoxFuture;
@@ -88,6 +92,11 @@ impl Spec {
     pub(crate) fn ends_queueing(&self) -> bool {
         ["exec", "discard", "multi", "quit", "reset"].contains(&self.name)
     }
+
+    /// Returns whether the command can change what `CLIENT LIST` shows of its connection.
+    pub(crate) fn changes_connection(&self) -> bool {
+        matches!(self.run, Run::Open(_)) || matches!(self.name, "client" | "select") || self.name.ends_with("subscribe")
+    }
 }
 
 macro_rules! commands {
@@ -134,12 +143,19 @@ commands! {
     "scan", -2, Plain keys::scan;
     "keys", 2, Plain keys::list;
     "dbsize", 1, Plain keys::count;
-    "set", -3, Plain values::lock;
-    "eval" | "evalsha", -3, Plain values::unlock;
-    "script", -2, Ready values::script;
-    "zadd", -4, Plain values::insert;
-    "zcount", 4, Plain values::count;
-    "zpopmin", -2, Plain values::pop;
+    "memory", -2, Plain keys::memory;
+    "flushdb" | "flushall", -1, Plain keys::flush;
+    "set", -3, Plain locks::lock;
+    "get", 2, Plain locks::token;
+    "eval" | "evalsha", -3, Plain locks::run_script;
+    "script", -2, Ready locks::script;
+    "zadd", -4, Plain sorted_sets::insert;
+    "zcount", 4, Plain sorted_sets::count;
+    "zcard", 2, Plain sorted_sets::count;
+    "zrange" | "zrevrange" | "zrangebyscore" | "zrevrangebyscore", -4, Plain sorted_sets::range;
+    "zscore", 3, Plain sorted_sets::score_of;
+    "zrem", -3, Plain sorted_sets::remove;
+    "zpopmin", -2, Plain sorted_sets::pop;
     "multi", 1, Ready client::begin;
     "exec", 1, Exec;
     "discard", 1, Ready client::discard;
@@ -148,7 +164,9 @@ commands! {
     "ping", -1, Ready server::ping;
     "echo", 2, Ready server::ping;
     "time", 1, Ready server::time;
-    "info", -1, Ready server::info;
+    "info", -1, Plain statistics::info;
+    "role", 1, Ready server::role;
+    "wait", 3, Ready server::wait;
     "command", -1, Ready server::commands;
     "hello", -1, Open login::hello;
     "auth", -2, Open login::authenticate;

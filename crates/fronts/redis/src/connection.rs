@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use highwater_runtime::Seldom;
 use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::Budget;
 use highwater_service::front::Connection;
@@ -44,7 +45,8 @@ struct Served {
 }
 
 pub(crate) async fn serve(front: Arc<Redis>, Connection { stream, peer: address, guest, closing, .. }: Connection) {
-    let peer = Peer::new(guest, front.last_id.fetch_add(1, Ordering::Relaxed) + 1, address);
+    let enrolment = front.roster.enrol(address, Clock::system().instant());
+    let peer = Peer::new(guest, enrolment);
     let (wire, decoder) = (Wire::new(stream), Decoder::default());
     let mut served =
         Served { front, wire, decoder, peer, closing, ending: None, logins: u64::MAX, command_timer: None };

@@ -48,6 +48,11 @@ impl Error {
         ))
     }
 
+    /// Words a share of memory that is used up as Redis does its `maxmemory`.
+    pub(crate) fn or_no_memory(error: ApiError) -> Self {
+        if error.code == ErrorCode::GroupLimit { Self::new(format!("OOM {error}")) } else { error.into() }
+    }
+
     /// Returns whether the stream or the group of a command does not exist.
     pub(crate) const fn is_missing(&self) -> bool {
         matches!(self.code, Some(ErrorCode::UnknownTopic | ErrorCode::UnknownGroup))

@@ -7,7 +7,8 @@
 //! | others | a RESP array of names and values | `resp` |
 //!
 //! Any other record has the field `value` unless it is a tombstone with a key, the field `key` if it has one, and a field for
-//! each header. A header with one of these two names gets the prefix `header.`.
+//! each header. A header with one of these two names gets the prefix `header.`. In a topic that is not a stream, an entry with
+//! the field `value` becomes such a record.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -15,6 +16,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::{Bytes, BytesMut};
 use highwater_proto::v1;
 use highwater_service::streams::{Entries, Entry};
+use highwater_types::limits::RECORD_HEADERS_MAX;
+use highwater_types::protocol_headers::AMQP_PROPERTIES;
 use highwater_types::queue::headers::REPLAYED;
 use highwater_types::record_id::ID_HEADER;
 use serde::Deserialize;
@@ -22,6 +25,7 @@ use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
 
 use crate::args::Args;
 use crate::codec::{Bounds, Decoder};
+use crate::error::{Error, quoted};
 use crate::limits::COMMAND;
 use crate::reply::Reply;
 
@@ -29,6 +33,10 @@ const HEADER: &str = "redis.fields";
 const JSON: &[u8] = b"json";
 const RESP: &[u8] = b"resp";
 const VALUE: &[u8] = b"value";
+const KEY: &[u8] = b"key";
+/// The headers that are no fields. AMQP's properties are binary, and a client that decodes text would fail on the whole reply.
+/// The other headers of its message repeat them as text.
+const HIDDEN: [&str; 3] = [ID_HEADER, REPLAYED, AMQP_PROPERTIES];
 /// Escapes can double the size of a text, which must still fit into a record.
 const JSON_BYTES_MAX: usize = 8 << 20;
 
@@ -48,6 +56,48 @@ pub(crate) fn encode(mut words: Args<'_>) -> (Bytes, Option<(Arc<str>, Bytes)>) 
         }
     };
     (value.into(), Some((Arc::clone(&NAME), Bytes::from_static(format))))
+}
+
+/// Returns the record for names and values in a topic that is not a stream. Its readers expect keys and headers.
+pub(crate) fn record_of(mut words: Args<'_>) -> Result<v1::Record, Error> {
+    if !words.clone().step_by(2).any(|name| name == VALUE) {
+        let (value, header) = encode(words);
+        let header = header.map(|(name, format)| v1::Header { name: name.to_string(), value: Some(format) });
+        return Ok(v1::Record { value: Some(value), headers: Vec::from_iter(header), ..v1::Record::default() });
+    }
+    let mut record = v1::Record::default();
+    while let Some(name) = words.next() {
+        let content = words.word()?;
+        let content = words.shared(content);
+        if name == VALUE || name == KEY {
+            let part = if name == VALUE { &mut record.value } else { &mut record.key };
+            if part.replace(content).is_some() {
+                return Err(Error::new(format!(
+                    "ERR the field '{}' is repeated, and a record has only one",
+                    quoted(name)
+                )));
+            }
+        } else if record.headers.len() < RECORD_HEADERS_MAX {
+            record.headers.push(v1::Header { name: header_of(name)?.to_owned(), value: Some(content) });
+        } else {
+            return Err(Error::new(format!(
+                "ERR a record has at most {RECORD_HEADERS_MAX} fields beside its value and key"
+            )));
+        }
+    }
+    Ok(record)
+}
+
+/// Reverses [`field_of`].
+fn header_of(field: &[u8]) -> Result<&str, Error> {
+    match std::str::from_utf8(field) {
+        Ok("header.value") => Ok("value"),
+        Ok("header.key") => Ok("key"),
+        Ok(name) => Ok(name),
+        Err(_) => {
+            Err(Error::new(format!("ERR the field '{}' becomes a header, so its name must be UTF-8", quoted(field))))
+        }
+    }
 }
 
 fn json_of(words: Args<'_>) -> Option<Vec<u8>> {
@@ -129,8 +179,8 @@ impl Reply {
         if write_encoded(self, record).is_some() {
             return self;
         }
-        let headers = record.headers.iter().filter(|header| ![ID_HEADER, REPLAYED].contains(&header.name.as_str()));
-        let key = record.key.is_some().then_some((&b"key"[..], &record.key));
+        let headers = record.headers.iter().filter(|header| !HIDDEN.contains(&header.name.as_str()));
+        let key = record.key.is_some().then_some((KEY, &record.key));
         let value = (record.value.is_some() || key.is_none()).then_some((VALUE, &record.value));
         let fields = value.into_iter().chain(key).chain(headers.map(|it| (field_of(&it.name), &it.value)));
         let reply = self.array(2 * fields.clone().count());
@@ -175,6 +225,33 @@ mod tests {
             let (value, header) = encode(Args::of(&command));
             assert_eq!(value, stored);
             assert_eq!(shown(&value, header.map(|(_, format)| format)), array(words));
+        }
+    }
+
+    fn record(words: &[&[u8]]) -> Result<v1::Record, Error> {
+        let mut input = BytesMut::from(&array(&[&[&b"XADD"[..]], words].concat())[..]);
+        record_of(Args::of(&Decoder::default().next(&mut input, COMMAND).unwrap().unwrap()))
+    }
+
+    #[test]
+    fn the_fields_for_another_topic_come_back() {
+        let cases: [&[&[u8]]; 4] = [
+            &[b"value", b"\xff"],
+            &[b"value", b"", b"key", b"anna", b"a", b"1", b"header.key", b"2", b"a", b"value"],
+            &[b"key", b"value"],
+            &[b"\xfe", b""],
+        ];
+        for words in cases {
+            assert_eq!(Reply::default().fields(&record(words).unwrap()).bytes, array(words));
+        }
+    }
+
+    #[test]
+    fn fields_that_no_record_can_hold_are_refused() {
+        let too_many = [&[VALUE, b""][..], &[&b"a"[..]; 2 * RECORD_HEADERS_MAX + 2]].concat();
+        let cases: [&[&[u8]]; 3] = [&[VALUE, b"1", VALUE, b"2"], &[VALUE, b"1", b"\xfe", b""], &too_many];
+        for words in cases {
+            assert!(record(words).is_err());
         }
     }
 

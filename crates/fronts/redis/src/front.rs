@@ -2,14 +2,15 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use futures_util::future::BoxFuture;
 use highwater_net::{LogOnce, Port, Trust};
+use highwater_service::Client;
 use highwater_service::front::{Connection, Front, Protocol, Resources, Throttling};
 
 use crate::connection;
 use crate::limits::LOGIN_TIMEOUT;
+use crate::roster::Roster;
 
 const PROTOCOL: Protocol = Protocol {
     port: Port { name: "redis", alpn: None, trust: Trust::Clients },
@@ -24,13 +25,13 @@ const PROTOCOL: Protocol = Protocol {
 #[derive(Debug)]
 pub(crate) struct Redis {
     pub(crate) resources: Resources,
-    pub(crate) last_id: AtomicU64,
+    pub(crate) roster: Arc<Roster>,
     pub(crate) logged: LogOnce<Option<IpAddr>>,
 }
 
 /// Returns the front for a server with these resources.
 pub fn front(resources: &Resources) -> Arc<dyn Front> {
-    Arc::new(Redis { resources: resources.clone(), last_id: AtomicU64::new(0), logged: LogOnce::default() })
+    Arc::new(Redis { resources: resources.clone(), roster: Arc::default(), logged: LogOnce::default() })
 }
 
 impl Front for Redis {
@@ -40,5 +41,10 @@ impl Front for Redis {
 
     fn serve(self: Arc<Self>, connection: Connection) -> BoxFuture<'static, ()> {
         Box::pin(connection::serve(self, connection))
+    }
+
+    fn start(self: Arc<Self>, node: Client) {
+        let [.., a, b, c, d] = node.clock().unique_id().into_bytes();
+        self.roster.begin_ids_at(u32::from_be_bytes([a, b, c, d]));
     }
 }

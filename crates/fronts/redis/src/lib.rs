@@ -25,6 +25,7 @@ mod limits;
 mod names;
 mod peer;
 mod reply;
+mod roster;
 mod wire;
 
 pub use front::front;

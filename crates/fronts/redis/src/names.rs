@@ -5,7 +5,7 @@
 use highwater_service::streams::{escape, split_database, unescape};
 
 use crate::error::{Error, Result};
-use crate::limits::KEY_BYTES_MAX;
+use crate::limits::{DATABASES, KEY_BYTES_MAX};
 
 /// Returns the text for the name of a key, a group or a consumer, which is up to three times as long.
 pub(crate) fn checked(what: &str, name: &[u8]) -> Result<String> {
@@ -28,12 +28,22 @@ pub(crate) fn of_key(database: i64, key: &[u8]) -> Result<String> {
     })
 }
 
+/// Splits the name of a stream into its database and its escaped key. A name that an operator has chosen may have no database.
+fn split(name: &str) -> Option<(i64, &str)> {
+    let Some((digits, rest)) = split_database(name, ".") else { return Some((0, name)) };
+    let database = digits.parse().ok()?;
+    (!digits.starts_with('0') && database < DATABASES).then_some((database, rest))
+}
+
+/// Returns the database of a stream.
+pub(crate) fn database_of(name: &str) -> Option<i64> {
+    split(name).map(|(database, _)| database)
+}
+
 /// Returns the key of a stream, if it is in this database.
 pub(crate) fn key_of(database: i64, name: &str) -> Option<Vec<u8>> {
-    match split_database(name, ".") {
-        Some((number, rest)) => (database > 0 && number == database.to_string()).then(|| unescape(rest)),
-        None => (database == 0).then(|| unescape(name)),
-    }
+    let (its_database, key) = split(name)?;
+    (its_database == database).then(|| unescape(key))
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The state of a connection between its commands, and the way of a command: its checks, a transaction, and its handler.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -14,6 +13,7 @@ use crate::commands::{Call, Run, Spec, spec_of, writes};
 use crate::error::{Error, Result};
 use crate::limits::TRANSACTION;
 use crate::reply::Reply;
+use crate::roster::{Details, Enrolment};
 
 /// The commands that a subscriber may send in RESP2, where their answers look like messages.
 const OF_SUBSCRIBERS: [&str; 9] =
@@ -30,8 +30,7 @@ pub(crate) struct Transaction {
 }
 
 pub(crate) struct Peer {
-    pub(crate) id: u64,
-    pub(crate) address: Option<SocketAddr>,
+    pub(crate) enrolment: Enrolment,
     pub(crate) guest: Guest,
     /// `None` until the client logs in, unless it needs no login.
     pub(crate) session: Option<Session>,
@@ -51,10 +50,9 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn new(guest: Guest, id: u64, address: Option<SocketAddr>) -> Self {
-        Self {
-            id,
-            address,
+    pub(crate) fn new(guest: Guest, enrolment: Enrolment) -> Self {
+        let peer = Self {
+            enrolment,
             session: guest.login_without_password(),
             guest,
             logins: 0,
@@ -67,7 +65,25 @@ impl Peer {
             is_blocked: Arc::default(),
             has_quit: false,
             reply: Reply::default(),
-        }
+        };
+        peer.update_roster();
+        peer
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        self.enrolment.presence.id
+    }
+
+    fn update_roster(&self) {
+        let count = |kind| self.subscriber.as_ref().map_or(0, |subscriber| subscriber.count(kind));
+        self.enrolment.presence.set_details(Details {
+            user: self.session.as_ref().and_then(Session::user).map(str::to_owned),
+            name: self.name.clone(),
+            library: self.library.clone(),
+            database: self.database,
+            is_resp3: self.reply.is_resp3,
+            subscriptions: [Kind::Channel, Kind::Pattern, Kind::Separate].map(count),
+        });
     }
 
     pub(crate) const fn is_in_exec(&self) -> bool {
@@ -120,6 +136,14 @@ impl Peer {
             self.reply.status("QUEUED");
             return Ok(());
         }
+        let outcome = self.run(spec, commands).await;
+        if spec.changes_connection() {
+            self.update_roster();
+        }
+        outcome
+    }
+
+    async fn run(&mut self, spec: &Spec, commands: &mut VecDeque<Command>) -> Result<()> {
         match spec.run {
             Run::Write(_) => {
                 let client = self.request().await?;

@@ -93,6 +93,11 @@ pub(crate) fn topics_of(known: &str, is_prefix: bool) -> [String; 2] {
     [topic(&plain(&vhost), &plain(queue)), topic(DEFAULT_VHOST, &stored_stream(known))]
 }
 
+/// Returns the stored name of the stream that a person means by a key, which is written as in a rule.
+pub fn stream_of_key(key: &str) -> String {
+    stored_stream(&of_rule(key))
+}
+
 /// Reverses [`of_stream`].
 fn stored_stream(known: &str) -> String {
     let stored = recode(known, escape);

@@ -27,6 +27,20 @@ impl Client {
         self.0.stream_names()
     }
 
+    /// Deletes the streams, locks and sorted sets that the client may see and whose names are selected.
+    ///
+    /// # Errors
+    /// When it may not delete one of them; none is deleted then. When the cluster fails meanwhile, some may be deleted.
+    pub async fn delete_streams(&self, is_selected: impl Fn(&str) -> bool) -> Result<()> {
+        self.0.matching().pause().await;
+        self.0.delete_streams(is_selected).await
+    }
+
+    /// Returns how many replicas beside the leader have all that this connection has written to streams.
+    pub fn confirming_followers(&self) -> usize {
+        self.0.confirming_followers()
+    }
+
     /// Returns those of a list of names that match a pattern, and lets other clients go on meanwhile.
     pub async fn select<T: AsRef<[u8]>>(&self, names: Vec<T>, pattern: &[u8], matches: Matcher) -> Vec<T> {
         let mut matching = self.0.matching();

@@ -35,10 +35,11 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 32] = [
+const FOR_EVERYBODY: [&str; 33] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
+    "delete_streams",
     "describe_cluster",
     "has_policies",
     "has_users",
@@ -70,7 +71,7 @@ const FOR_EVERYBODY: [&str; 32] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 20] = [
+const NO_OPERATIONS: [&str; 22] = [
     "admit_decoded",
     "in_turn",
     "admit_waiting",
@@ -83,9 +84,11 @@ const NO_OPERATIONS: [&str; 20] = [
     "address",
     "budget",
     "clock",
+    "confirming_followers",
     "has_lost_login",
     "holder",
     "is_turned_away",
+    "sees_connection",
     "select",
     "sqs",
     "throttle_time",
@@ -182,7 +185,7 @@ const GROUPS: [Row; 30] = rows! { id;
     find_share_state("key");
 };
 
-const TOPICS: [Row; 21] = rows! { id;
+const TOPICS: [Row; 22] = rows! { id;
     managed_host("secret-vhost") sync;
     count_named_queues(&mut []);
     nodes_with_full_disk();
@@ -194,6 +197,7 @@ const TOPICS: [Row; 21] = rows! { id;
     topic_view_by_id(id) sync;
     topic_views() sync;
     stream_names();
+    delete_streams(|_| true);
     topic_settings(TOPIC) sync;
     configurable_topics() sync;
     partition_leaders(vec![TopicPartition { topic: id, partition: PartitionId::new(0) }]);

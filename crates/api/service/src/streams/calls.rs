@@ -1,4 +1,5 @@
-//! The calls to the leader of a stream, their answers, and their encoding between nodes. All need feature level 18.
+//! The calls to the leader of a stream, their answers, and their encoding between nodes. All need feature level 18, and
+//! some a later one.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use bytes::Bytes;
 use highwater_groups::queue::assignment::{Assigned, Assignee, Transfer};
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_proto::v1;
-use highwater_types::{Offset, RecordId, Timestamp, codes, message, oneof};
+use highwater_types::{FeatureLevel, Offset, RecordId, Timestamp, codes, message, oneof};
 
 use super::Ids;
 use crate::queues::Proto;
@@ -71,6 +72,8 @@ pub(crate) enum StreamCall {
     AddAssignee {},
     Dismiss {},
     Value(ValueCall),
+    /// Returns the size of the log.
+    Size {},
 }
 
 oneof! {
@@ -81,11 +84,24 @@ oneof! {
         DeleteGroup {} = 11, Groups {} = 12, Take(take) = 13, WaitForMessage {} = 14, Ack { ids = 1 } = 15,
         Transfer { transfer = 1, is_forced = 2 } = 16, Fetch { offsets = 1 } = 17,
         Pending { span = 1, assignee = 2, idle_ms_min = 3, has_assignees = 4 } = 18, AddAssignee {} = 19, Dismiss {} = 20,
-        Value(call) = 21,
+        Value(call) = 21, Size {} = 22,
     }
 }
 
 impl StreamCall {
+    /// Returns the feature level that the call needs beyond that of all streams, and what it is called in a refusal.
+    pub(super) const fn later_level(&self) -> Option<(FeatureLevel, &'static str)> {
+        let what = match self {
+            Self::Size {} | Self::Value(ValueCall::Size {}) => "measuring a key",
+            Self::Value(ValueCall::DescribeLock {}) => "reading a lock",
+            Self::Value(ValueCall::Extend { .. }) => "extending a lock",
+            Self::Value(ValueCall::Range(_) | ValueCall::Find { .. }) => "reading the members of a sorted set",
+            Self::Value(ValueCall::Remove { .. }) => "removing members from a sorted set",
+            _ => return None,
+        };
+        Some((FeatureLevel::READABLE_VALUES, what))
+    }
+
     pub(crate) const fn only_waits(&self) -> bool {
         matches!(self, Self::Wait { .. } | Self::WaitForMessage {})
     }
@@ -112,7 +128,15 @@ impl StreamCall {
                 | Self::Groups {}
                 | Self::Fetch { .. }
                 | Self::Pending { .. }
-                | Self::Value(ValueCall::Kind {} | ValueCall::Count { .. })
+                | Self::Size {}
+                | Self::Value(
+                    ValueCall::Kind {}
+                        | ValueCall::Count { .. }
+                        | ValueCall::DescribeLock {}
+                        | ValueCall::Range(_)
+                        | ValueCall::Find { .. }
+                        | ValueCall::Size {}
+                )
         )
     }
 }
@@ -126,14 +150,46 @@ pub(crate) enum ValueCall {
     Insert { members: Vec<(u64, Bytes)>, keeps_scores: bool },
     Count { min: u64, max: u64 },
     PopLowest { count: usize },
+    DescribeLock {},
+    Extend { token: Bytes, ms: u64, is_added: bool },
+    Range(MemberRange),
+    Find { member: Bytes },
+    Remove { members: Vec<Bytes> },
+    Size {},
 }
 
 oneof! {
     ValueCall {
         Kind {} = 1, Lock { token = 1, ms = 2 } = 2, Unlock { token = 1 } = 3, Insert { members = 1, keeps_scores = 2 } = 4,
-        Count { min = 1, max = 2 } = 5, PopLowest { count = 1 } = 6,
+        Count { min = 1, max = 2 } = 5, PopLowest { count = 1 } = 6, DescribeLock {} = 7,
+        Extend { token = 1, ms = 2, is_added = 3 } = 8, Range(range) = 9, Find { member = 1 } = 10,
+        Remove { members = 1 } = 11, Size {} = 12,
     }
 }
+
+/// A lock that somebody holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lock {
+    pub token: Bytes,
+    /// `None` if it is held until it is released.
+    pub expires_at: Option<Timestamp>,
+}
+
+message! { Lock { token = 1, expires_at = 2 } }
+
+/// Selects members of a sorted set, first by their scores and then by their ranks among those. All bounds are inclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberRange {
+    pub score_min: u64,
+    pub score_max: u64,
+    /// The first member has the rank 0. A negative rank is counted from the end, where the last member has -1.
+    pub first_rank: i64,
+    pub last_rank: i64,
+    /// True if the member with the highest score is the first.
+    pub is_reversed: bool,
+}
+
+message! { MemberRange { score_min = 1, score_max = 2, first_rank = 3, last_rank = 4, is_reversed = 5 } }
 
 /// The answer to any call.
 #[derive(Debug, Default)]
@@ -157,12 +213,13 @@ pub(crate) struct StreamReply {
     pub(super) next: Option<RecordId>,
     pub(super) kind: Option<ValueKind>,
     pub(super) members: Vec<(u64, Bytes)>,
+    pub(super) lock: Option<Lock>,
 }
 
 message! {
     StreamReply {
         count = 1, added = 2, failure = 3, refused = 4, records = 5, has_more = 6, results = 7, removals = 8, summary = 9,
-        groups = 10, assigned = 11, assignees = 12, next = 13, kind = 14, members = 15, ids = 16,
+        groups = 10, assigned = 11, assignees = 12, next = 13, kind = 14, members = 15, ids = 16, lock = 17,
     }
 }
 

@@ -1,17 +1,17 @@
-//! Creates and deletes the topics of names, and serves their locks and sorted sets.
+//! Creates, measures and deletes the topics of names.
 
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_metadata::queue_names::OF_VALUES;
 use highwater_metadata::{Command, Setting};
 use highwater_proto::v1;
-use highwater_types::Operation::{Create, Delete, Describe, Read, Write};
-use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, Timestamp, TopicId, limits};
+use highwater_types::Operation::{Create, Delete, Describe};
+use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicId, limits};
 
-use super::calls::{Condition, ValueCall, ValueKind};
-use super::{Kind, Stream, StreamCall, StreamReply, no_stream, topic_of};
+use super::calls::{Condition, ValueCall};
+use super::{Kind, Stream, StreamCall, StreamReply, name_of, no_stream, topic_of};
 use crate::topics::partitions_of;
 use crate::{ApiError, Result, Service};
 
@@ -21,14 +21,42 @@ pub(super) const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 const SEGMENT_BYTES: u64 = 16 << 20;
 /// How often a call is made whose topic is deleted right after its creation.
 const CREATIONS_MAX: usize = 3;
-/// The most bytes of a token, or of the members in one request or answer.
-pub(super) const VALUE_BYTES_MAX: usize = 1 << 20;
 
 impl Service {
     /// Deletes a topic, and waits until no node offers it any more.
     pub(super) async fn delete_stream(&self, topic: TopicId) -> Result<()> {
         self.controller.submit(Command::DeleteTopicWithId { topic }).await?;
         self.controller.until_applied_everywhere().await;
+        Ok(())
+    }
+
+    /// Deletes the streams, locks and sorted sets that the client may see and whose names are selected. If it may not delete one
+    /// of them, none is deleted.
+    pub(crate) async fn delete_streams(&self, is_selected: impl Fn(&str) -> bool) -> Result<()> {
+        const ACTION: &str = "delete_stream";
+        self.check_contact(ACTION)?;
+        let mut selected = Vec::new();
+        for topic in self.visible_topics() {
+            let Some(name) = name_of(&topic) else { continue };
+            let name = name.strip_suffix(OF_VALUES).unwrap_or(name);
+            if is_selected(name) {
+                let stream = self.stream_named(name.to_owned())?;
+                self.check(ACTION, &stream.access(Delete))?;
+                selected.push((stream, topic.id));
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        for (stream, topic) in &selected {
+            let grant = self.authorize(ACTION, &[stream.access(Delete)], &String::new)?;
+            let delete = async {
+                self.controller.submit(Command::DeleteTopicWithId { topic: *topic }).await?;
+                Ok(())
+            };
+            grant.end(self.unless_isolated(ACTION, pin!(delete)).await)?;
+        }
+        if !selected.is_empty() {
+            self.controller.until_applied_everywhere().await;
+        }
         Ok(())
     }
 }
@@ -97,14 +125,16 @@ impl Stream {
         grant.end(service.unless_isolated(ACTION, pin!(create)).await)
     }
 
-    /// Returns whether the name has a stream. A topic that is no stream does not count under its own name.
+    /// Returns whether the name has entries that can be read. A topic with several partitions has none under its own name.
     pub fn exists(&self) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move {
-            match self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Length {}).await {
-                Err(error) if error.code == ErrorCode::TopicExists => Ok(false),
-                length => Ok(length?.is_some()),
-            }
-        })
+        Box::pin(async move { Ok(self.ask_if_stream(StreamCall::Length {}).await?.is_some()) })
+    }
+
+    async fn ask_if_stream(&self, call: StreamCall) -> Result<Option<StreamReply>> {
+        match self.ask("describe_stream", Describe, Kind::Entries, call).await {
+            Err(error) if error.code == ErrorCode::TopicExists => Ok(None),
+            reply => reply,
+        }
     }
 
     /// Deletes the stream with its topic, and the lock and the sorted set. Returns whether there was any of them.
@@ -136,48 +166,15 @@ impl Stream {
         Box::pin(async move { Ok(call.await?.is_some_and(|reply| reply.count > 0)) })
     }
 
-    pub fn value_kind(&self) -> BoxFuture<'_, Result<Option<ValueKind>>> {
-        Box::pin(async move { Ok(self.ask_values("describe_stream", Describe, ValueCall::Kind {}).await?.kind) })
-    }
-
-    /// Takes the lock for so many milliseconds, or until it is released. Returns false if somebody has it.
-    pub fn lock(&self, token: Bytes, ms: Option<u64>) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.store("lock", token.len(), ValueCall::Lock { token, ms }).await? > 0) })
-    }
-
-    /// Releases the lock if it was taken with this token.
-    pub fn unlock(&self, token: Bytes) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.ask_values("unlock", Write, ValueCall::Unlock { token }).await?.count > 0) })
-    }
-
-    /// Adds members with their scores to the sorted set, and returns how many are new. The others get their new scores, unless
-    /// it `keeps_scores`.
-    pub fn insert_members(&self, members: Vec<(u64, Bytes)>, keeps_scores: bool) -> BoxFuture<'_, Result<u64>> {
-        let bytes = members.iter().map(|(_, member)| member.len() + 64).sum();
-        Box::pin(self.store("insert_members", bytes, ValueCall::Insert { members, keeps_scores }))
-    }
-
-    /// Returns the number of members with scores from `min` to `max`.
-    pub fn count_members(&self, min: u64, max: u64) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(async move { Ok(self.ask_values("count_members", Read, ValueCall::Count { min, max }).await?.count) })
-    }
-
-    /// Removes and returns the members with the lowest scores.
-    pub fn pop_lowest(&self, count: usize) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
-        Box::pin(async move { Ok(self.ask_values("pop_members", Read, ValueCall::PopLowest { count }).await?.members) })
-    }
-
-    async fn ask_values(&self, action: &'static str, operation: Operation, call: ValueCall) -> Result<StreamReply> {
-        Ok(self.ask(action, operation, Kind::Values, StreamCall::Value(call)).await?.unwrap_or_default())
-    }
-
-    async fn store(&self, action: &'static str, bytes: usize, call: ValueCall) -> Result<u64> {
-        self.service.check(action, &self.access(Write))?;
-        if bytes > VALUE_BYTES_MAX {
-            let text = format!("the values have {bytes} bytes, and the limit is {VALUE_BYTES_MAX}; store less at once");
-            return Err(ApiError::invalid(text));
-        }
-        self.service.pay(QuotaKind::ProducerByteRate, || bytes).await;
-        Ok(self.creating(Kind::Values, || self.call(Kind::Values, None, StreamCall::Value(call.clone()))).await?.count)
+    /// Returns the bytes that the name takes in one replica: its stream on disk, and its lock and sorted set in memory.
+    pub fn size(&self) -> BoxFuture<'_, Result<Option<u64>>> {
+        Box::pin(async move {
+            let of_entries = self.ask_if_stream(StreamCall::Size {}).await?.map(|reply| reply.count);
+            let of_values = self.ask_values("describe_stream", Describe, ValueCall::Size {}).await?.count;
+            if of_entries.is_none() && of_values == 0 {
+                return Ok(None);
+            }
+            Ok(Some(of_entries.unwrap_or(0) + of_values))
+        })
     }
 }

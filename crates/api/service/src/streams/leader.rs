@@ -113,6 +113,7 @@ impl Leader<'_> {
             StreamCall::AddAssignee {} => Box::pin(self.add_assignee()),
             StreamCall::Dismiss {} => Box::pin(self.dismiss()),
             StreamCall::Value(call) => Box::pin(self.value(call)),
+            StreamCall::Size {} => Box::pin(async { Ok(StreamReply::counted(self.replica.handle.size_bytes())) }),
         }
     }
 

@@ -1,13 +1,20 @@
 //! The commands that change the state of a connection: its name, its database, and its transaction.
 
-use super::Call;
+use super::{Call, other_clients};
 use crate::args::Keyword;
 use crate::error::{Error, Result, quoted};
 use crate::limits::DATABASES;
-use crate::peer::Transaction;
+use crate::peer::{Peer, Transaction};
 
-const FORMS: [&str; 5] =
-    ["CLIENT ID", "CLIENT INFO", "CLIENT GETNAME", "CLIENT SETNAME name", "CLIENT SETINFO LIB-NAME|LIB-VER value"];
+const FORMS: [&str; 7] = [
+    "CLIENT ID",
+    "CLIENT INFO",
+    "CLIENT GETNAME",
+    "CLIENT SETNAME name",
+    "CLIENT SETINFO LIB-NAME|LIB-VER value",
+    "CLIENT LIST [TYPE type | ID id ...]",
+    "CLIENT UNBLOCK id [TIMEOUT|ERROR]",
+];
 const NAME_BYTES_MAX: usize = 1_024;
 
 /// `what` is the subject of the error.
@@ -23,50 +30,51 @@ pub(super) fn checked_name(name: &[u8], what: &str) -> Result<String> {
 
 pub(super) fn manage(mut call: Call<'_>) -> Result<()> {
     let word = call.args.word()?;
-    let subcommand = Keyword::of(word);
-    match subcommand.as_str() {
-        name @ ("id" | "info" | "getname") => call.expect(name, ..=0)?,
-        name @ "setname" => call.expect(name, 1..=1)?,
-        name @ "setinfo" => call.expect(name, 2..=2)?,
-        "help" => {
-            call.help(&FORMS);
-            return Ok(());
+    match Keyword::of(word).as_str() {
+        name @ "id" => {
+            call.expect(name, ..=0)?;
+            let id = call.peer.id();
+            call.reply().integer(id);
         }
-        "list" | "kill" => {
-            return Err("ERR 'highwater connection' lists and closes the connections of all nodes".into());
+        name @ "getname" => {
+            call.expect(name, ..=0)?;
+            let Peer { name, reply, .. } = call.peer;
+            reply.optional(Some(name).filter(|name| !name.is_empty()), |reply, name| reply.bulk(name));
         }
+        name @ "setname" => {
+            call.expect(name, 1..=1)?;
+            call.peer.name = checked_name(call.args.word()?, "Client names")?;
+            call.reply().ok();
+        }
+        name @ "setinfo" => {
+            call.expect(name, 2..=2)?;
+            set_library(call)?;
+        }
+        name @ "info" => {
+            call.expect(name, ..=0)?;
+            other_clients::describe_own(call);
+        }
+        "list" => other_clients::list(call)?,
+        name @ "unblock" => {
+            call.expect(name, 1..=2)?;
+            other_clients::unblock(call)?;
+        }
+        "help" => call.help(&FORMS),
+        "kill" => return Err("ERR 'highwater connection' lists and closes the connections of all nodes".into()),
         _ => return Err(Error::subcommand(call.name, word)),
     }
-    let Call { mut args, peer, client, .. } = call;
-    match subcommand.as_str() {
-        "id" => peer.reply.integer(peer.id),
-        "getname" => {
-            peer.reply.optional(Some(&peer.name).filter(|name| !name.is_empty()), |reply, name| reply.bulk(name))
-        }
-        "setname" => {
-            peer.name = checked_name(args.word()?, "Client names")?;
-            peer.reply.ok()
-        }
-        "setinfo" => {
-            let (option, [name, version]) = (args.word()?, &mut peer.library);
-            match Keyword::of(option).as_str() {
-                what @ "lib-name" => *name = checked_name(args.word()?, what)?,
-                what @ "lib-ver" => *version = checked_name(args.word()?, what)?,
-                _ => return Err(Error::new(format!("ERR Unrecognized option '{}'", quoted(option)))),
-            }
-            peer.reply.ok()
-        }
-        _ => {
-            let (address, user) =
-                (peer.address.map(|it| it.to_string()).unwrap_or_default(), client.user().unwrap_or("default"));
-            let (id, name, database, [library, version]) = (peer.id, &peer.name, peer.database, &peer.library);
-            let protocol = if peer.reply.is_resp3 { 3 } else { 2 };
-            let text = format!(
-                "id={id} addr={address} name={name} db={database} user={user} resp={protocol} lib-name={library} lib-ver={version}\n"
-            );
-            peer.reply.text(&text)
-        }
-    };
+    Ok(())
+}
+
+fn set_library(mut call: Call<'_>) -> Result<()> {
+    let option = call.args.word()?;
+    let [name, version] = &mut call.peer.library;
+    match Keyword::of(option).as_str() {
+        what @ "lib-name" => *name = checked_name(call.args.word()?, what)?,
+        what @ "lib-ver" => *version = checked_name(call.args.word()?, what)?,
+        _ => return Err(Error::new(format!("ERR Unrecognized option '{}'", quoted(option)))),
+    }
+    call.reply().ok();
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The commands about keys: deleting, finding and listing them, and their expiry.
+//! The commands about keys: deleting, finding, measuring and listing them, and their expiry.
 
 use highwater_service::streams::{Condition, Stream, ValueKind};
 use highwater_types::Timestamp;
@@ -7,6 +7,7 @@ use tokio::task::coop::consume_budget;
 use super::Call;
 use crate::args::{self, Keyword};
 use crate::error::{Error, Result, quoted};
+use crate::reply::Reply;
 use crate::{glob, names};
 
 async fn type_of(stream: &Stream) -> Result<Option<&'static str>> {
@@ -33,6 +34,39 @@ pub(super) async fn delete(mut call: Call<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Carries out `FLUSHDB` or `FLUSHALL`. Other topics are no keys of a database, although they can be read under their names.
+pub(super) async fn flush(mut call: Call<'_>) -> Result<()> {
+    // In both modes the keys are gone at the reply, and their space is freed in the background.
+    let _has_mode = call.args.takes("sync") || call.args.takes("async");
+    call.args.end()?;
+    let only = (call.name == "flushdb").then_some(call.peer.database);
+    let is_selected = |name: &str| names::database_of(name).is_some_and(|its| only.is_none_or(|only| only == its));
+    call.client.delete_streams(is_selected).await?;
+    call.reply().ok();
+    Ok(())
+}
+
+/// Carries out `MEMORY USAGE`. The size is exact, so the number of samples does not matter.
+pub(super) async fn memory(mut call: Call<'_>) -> Result<()> {
+    let word = call.args.word()?;
+    match Keyword::of(word).as_str() {
+        name @ "usage" => call.expect(name, 1..)?,
+        "help" => {
+            call.help(&["MEMORY USAGE key [SAMPLES count]"]);
+            return Ok(());
+        }
+        _ => return Err(Error::subcommand(call.name, word)),
+    }
+    let key = call.args.word()?;
+    while call.args.takes("samples") {
+        call.args.natural_or("ERR syntax error")?;
+    }
+    call.args.end()?;
+    let size = call.stream(key)?.size().await?;
+    call.reply().optional(size, Reply::integer);
+    Ok(())
+}
+
 pub(super) async fn exists(mut call: Call<'_>) -> Result<()> {
     let mut count = 0_u64;
     while let Some(key) = call.args.next() {
@@ -50,12 +84,10 @@ pub(super) async fn kind(mut call: Call<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a command about the expiry of a key that is no stream, which would otherwise seem not to exist.
+/// Refuses to change the expiry of a key that is no stream, which would otherwise seem not to exist.
 async fn check_no_value(stream: &Stream) -> Result<()> {
     match stream.value_kind().await? {
-        Some(_) => {
-            Err("ERR only streams have an expiry that can be read or changed; give a lock its time with SET".into())
-        }
+        Some(_) => Err("ERR only the expiry of a stream can be changed; give a lock its time with SET".into()),
         None => Ok(()),
     }
 }
@@ -107,15 +139,35 @@ async fn change_expiry(
     Ok(())
 }
 
+enum Expiry {
+    NoKey,
+    Never,
+    At(Timestamp),
+}
+
+async fn expiry_of(stream: &Stream) -> Result<Expiry> {
+    let expires_at = match stream.describe(false).await? {
+        Some((summary, _)) => summary.expires_at,
+        None => match stream.value_kind().await? {
+            Some(ValueKind::Lock) => match stream.held_lock().await? {
+                Some(lock) => lock.expires_at,
+                None => return Ok(Expiry::NoKey),
+            },
+            Some(ValueKind::SortedSet) => None,
+            None => return Ok(Expiry::NoKey),
+        },
+    };
+    Ok(expires_at.map_or(Expiry::Never, Expiry::At))
+}
+
 pub(super) async fn time_to_live(mut call: Call<'_>) -> Result<()> {
     let key = call.args.word()?;
     let (stream, unit) = (call.stream(key)?, unit_of(&call));
     let base = if call.name.ends_with("ttl") { call.client.clock().now().as_ms() } else { 0 };
-    let time = match stream.describe(false).await? {
-        Some((summary, _)) => {
-            summary.expires_at.map_or(-1, |at| at.as_ms().saturating_sub(base).max(0).saturating_add(unit / 2) / unit)
-        }
-        None => check_no_value(&stream).await.map(|()| -2)?,
+    let time = match expiry_of(&stream).await? {
+        Expiry::NoKey => -2,
+        Expiry::Never => -1,
+        Expiry::At(at) => at.as_ms().saturating_sub(base).max(0).saturating_add(unit / 2) / unit,
     };
     call.reply().integer(time);
     Ok(())

@@ -68,8 +68,9 @@ pub(super) async fn hello(peer: &mut Peer, mut args: Args<'_>) -> Result<()> {
     }
     name.into_iter().for_each(|name| peer.name = name);
     peer.reply.is_resp3 = is_resp3;
+    let id = peer.id();
     let reply = peer.reply.map(7).bulk("server").bulk("redis").bulk("version").bulk(VERSION);
-    reply.bulk("proto").integer(if is_resp3 { 3 } else { 2 }).bulk("id").integer(peer.id);
+    reply.bulk("proto").integer(if is_resp3 { 3 } else { 2 }).bulk("id").integer(id);
     reply.bulk("mode").bulk("standalone").bulk("role").bulk("master").bulk("modules").array(0);
     Ok(())
 }

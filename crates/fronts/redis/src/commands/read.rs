@@ -14,6 +14,7 @@ use crate::args::{self, Args, Keyword, amount};
 use crate::error::{Error, Result};
 use crate::limits::{READ_BYTES, READ_STREAMS_MAX};
 use crate::reply::Reply;
+use crate::roster::Unblock;
 
 /// The pause after a wait has failed. The next read finds the next leader, or reports the reason.
 const FAILURE_PAUSE: Duration = Duration::from_millis(50);
@@ -288,7 +289,7 @@ impl<'a> Request<'a> {
 }
 
 pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
-    let mut request = Request::read(&mut call.args, call.name == "xreadgroup")?;
+    let request = Request::read(&mut call.args, call.name == "xreadgroup")?;
     let (words, mut sources): (Vec<&[u8]>, _) = (call.args.clone().collect(), Vec::new());
     let (keys, ids) = words.split_at(words.len() / 2);
     for (key, id) in keys.iter().zip(ids) {
@@ -311,17 +312,36 @@ pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
             .zip(keys)
             .try_for_each(|(found, key)| found.map(drop).map_err(|it| request.worded(it.into(), key)))?;
     }
-    let (block, start) =
-        (request.block.filter(|_| !call.peer.is_in_exec()).unwrap_or_default(), call.client.clock().instant());
-    while !request.answer(&sources, call.reply()).await? {
+    answer_in_time(call, request, &sources).await
+}
+
+/// Answers as soon as a source has entries, the time of `BLOCK` is up, or another client ends the wait.
+async fn answer_in_time(mut call: Call<'_>, mut request: Request<'_>, sources: &[(&[u8], Source)]) -> Result<()> {
+    let block = if call.peer.is_in_exec() { Duration::ZERO } else { request.block.unwrap_or_default() };
+    let start = call.client.clock().instant();
+    // It outlives each wait, because the client is also blocked while a read finds that another one was faster.
+    let mut unblocked = None;
+    while !request.answer(sources, call.reply()).await? {
         let left = block.saturating_sub(call.client.clock().instant() - start);
-        call.peer.is_blocked.store(!left.is_zero(), Ordering::Relaxed);
-        let is_late = left.is_zero() || timeout(left, request.wait(&sources)).await.is_err();
-        call.peer.is_blocked.store(false, Ordering::Relaxed);
-        request.has_waited = true;
-        if is_late {
+        if left.is_zero() {
             call.reply().null_array();
             break;
+        }
+        let unblocked = unblocked.get_or_insert_with(|| call.peer.enrolment.presence.block());
+        call.peer.is_blocked.store(true, Ordering::Relaxed);
+        let end = tokio::select! {
+            biased;
+            how = unblocked => Some(how.unwrap_or(Unblock::AsTimeout)),
+            waited = timeout(left, request.wait(sources)) => waited.is_err().then_some(Unblock::AsTimeout),
+        };
+        call.peer.is_blocked.store(false, Ordering::Relaxed);
+        match end {
+            None => request.has_waited = true,
+            Some(Unblock::AsTimeout) => {
+                call.reply().null_array();
+                break;
+            }
+            Some(Unblock::WithError) => return Err("UNBLOCKED client unblocked via CLIENT UNBLOCK".into()),
         }
     }
     Ok(())

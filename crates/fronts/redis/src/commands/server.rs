@@ -1,7 +1,7 @@
 //! The commands by which clients find out what they are connected to.
 
 use super::{Call, Spec, specs};
-use crate::args::Keyword;
+use crate::args::{Keyword, amount};
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 
@@ -25,23 +25,27 @@ pub(super) fn time(mut call: Call<'_>) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn info(mut call: Call<'_>) -> Result<()> {
-    let (own, seconds) = (env!("CARGO_PKG_VERSION"), call.client.uptime().as_secs());
-    let server =
-        format!("redis_version:{VERSION} highwater_version:{own} redis_mode:standalone uptime_in_seconds:{seconds}");
-    let sections = [
-        ("Server", server.as_str()),
-        ("Memory", "maxmemory_policy:noeviction"),
-        ("Persistence", "loading:0"),
-        ("Replication", "role:master connected_slaves:0"),
-        ("Cluster", "cluster_enabled:0"),
-    ];
-    let is_asked = |name: &str| call.args.clone().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let wants_all = call.args.len() == 0 || ["all", "default", "everything"].into_iter().any(is_asked);
-    let wanted = sections.into_iter().filter(|(name, _)| wants_all || is_asked(name));
-    let texts: Vec<_> =
-        wanted.map(|(name, fields)| format!("# {name}\r\n{}\r\n", fields.replace(' ', "\r\n"))).collect();
-    call.reply().text(&texts.join("\r\n"));
+/// Carries out `ROLE`. Every node takes writes, and no replica that a client could read follows it.
+pub(super) fn role(mut call: Call<'_>) -> Result<()> {
+    call.reply().array(3).bulk("master").integer(0).array(0);
+    Ok(())
+}
+
+/// Carries out `WAIT`. A write is answered when a majority has it, so there is nothing to wait for.
+pub(super) fn wait(mut call: Call<'_>) -> Result<()> {
+    let wanted = amount(call.args.integer()?);
+    let timeout_ms = call.args.integer_or("ERR timeout is not an integer or out of range")?;
+    if timeout_ms < 0 {
+        return Err("ERR timeout is negative".into());
+    }
+    let confirmed = call.client.confirming_followers();
+    // Without a timeout, a client may rely on any answer being a success.
+    if timeout_ms == 0 && wanted > confirmed {
+        return Err(Error::new(format!(
+            "ERR a write is confirmed by a majority of its replicas, so WAIT cannot wait for more than {confirmed} of them"
+        )));
+    }
+    call.reply().integer(confirmed);
     Ok(())
 }
 

@@ -7,20 +7,20 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
+use highwater_service::Client;
 use highwater_service::broadcast::{Kind, Publication};
-use highwater_service::streams::{Added, IdChoice, NewEntry, References, Refused, Removal, Trim};
-use highwater_service::{ApiError, Client};
+use highwater_service::streams::{IdChoice, References, Removal, Trim};
 use highwater_types::{ErrorCode, RecordId};
 
+use super::additions::{self, Addition};
 use super::entries::Options;
 use super::{Run, spec_of, stream};
-use crate::args::{self, Args};
+use crate::args::Args;
 use crate::codec::Command;
 use crate::error::{Error, Result};
+use crate::names;
 use crate::peer::Peer;
-use crate::{fields, names};
 
 /// A wave ends at so many bytes of commands, or streams and groups.
 const WAVE_BYTES: usize = 1 << 20;
@@ -35,13 +35,13 @@ enum Target<'a> {
     Publish,
 }
 
-enum Content {
-    Entry(NewEntry),
+enum Content<'a> {
+    Entry(Addition<'a>),
     Ids(Vec<RecordId>),
     Publication(Publication),
 }
 
-pub(crate) struct Write<'a>(Target<'a>, Content);
+pub(crate) struct Write<'a>(Target<'a>, Content<'a>);
 
 #[derive(Clone)]
 enum Answer {
@@ -51,38 +51,10 @@ enum Answer {
 }
 
 pub(super) fn add(mut args: Args<'_>) -> Result<Write<'_>> {
-    let (key, Options { trim, creates, idempotence }) = (args.word()?, Options::read(&mut args, true)?);
-    let id = match args.next().ok_or_else(|| Error::arity("xadd"))? {
-        b"*" => IdChoice::Nothing {},
-        [ms @ .., b'-', b'*'] => IdChoice::Time { ms: args::id_part(ms)? },
-        id => IdChoice::All { id: args::id(id)? },
-    };
-    if idempotence.is_some() && id != (IdChoice::Nothing {}) {
-        return Err("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs".into());
-    }
-    if args.len() == 0 || args.len() % 2 == 1 {
-        return Err(Error::arity("xadd"));
-    }
-    if id == (IdChoice::All { id: RecordId::MIN }) {
-        return Err("ERR The ID specified in XADD must be greater than 0-0".into());
-    }
-    let identity = idempotence.map(|(producer, id)| identity(producer, id, args.clone()));
-    let (value, header) = fields::encode(args);
-    Ok(Write(Target::Add { key, trim, creates }, Content::Entry(NewEntry { id, key: identity, value, header })))
-}
-
-/// Returns the key by which a repeated entry is recognized: its producer, and its id or else its fields in any order.
-fn identity(producer: &[u8], id: Option<&[u8]>, mut fields: Args<'_>) -> Bytes {
-    let mut pairs: Vec<_> =
-        std::iter::from_fn(|| Some([fields.next().filter(|_| id.is_none())?, fields.next()?])).collect();
-    pairs.sort_unstable();
-    let mut key = Vec::new();
-    for word in [producer].into_iter().chain(pairs.into_iter().flatten()) {
-        key.extend(word.len().to_be_bytes());
-        key.extend(word);
-    }
-    key.extend(id.unwrap_or_default());
-    key.into()
+    let key = args.word()?;
+    let Options { trim, creates, idempotence } = Options::read(&mut args, true)?;
+    let addition = Addition::read(args, idempotence)?;
+    Ok(Write(Target::Add { key, trim, creates }, Content::Entry(addition)))
 }
 
 pub(super) fn ack(mut args: Args<'_>) -> Result<Write<'_>> {
@@ -114,7 +86,7 @@ struct Lane<'a> {
     target: Target<'a>,
     /// The place of each in the wave, and the number of its ids.
     places: Vec<(usize, usize)>,
-    entries: Vec<NewEntry>,
+    entries: Vec<Addition<'a>>,
     ids: Vec<RecordId>,
     publications: Vec<Publication>,
 }
@@ -147,8 +119,8 @@ impl Lane<'_> {
         let answers = async {
             Ok(match target {
                 Target::Add { key, trim, creates } => {
-                    match stream(client, database, key)?.add(entries, trim, creates).await? {
-                        Some(results) => results.into_iter().map(answer_of).collect(),
+                    match additions::store(&stream(client, database, key)?, entries, trim, creates).await? {
+                        Some(ids) => ids.into_iter().map(|id| id.map(Answer::Id)).collect(),
                         None => all(Answer::Null),
                     }
                 }
@@ -175,19 +147,6 @@ impl Lane<'_> {
         let answers: Vec<Result<Answer>> = answers.await.unwrap_or_else(|error: Error| vec![Err(error); places.len()]);
         places.iter().map(|(place, _)| *place).zip(answers).collect()
     }
-}
-
-fn answer_of(added: Result<Added, ApiError>) -> Result<Answer> {
-    Err(Error::new(match added? {
-        Added::Stored(id) => return Ok(Answer::Id(id)),
-        Added::Refused(Refused::Exhausted) => {
-            "ERR The stream has exhausted the last possible ID, unable to add more items"
-        }
-        Added::Refused(Refused::Forgotten) => {
-            "ERR the entry was added before and has been deleted since, so its ID is unknown"
-        }
-        Added::Refused(_) => "ERR The ID specified in XADD is equal or smaller than the target stream top item",
-    }))
 }
 
 /// Sorts the writes with which the commands begin into lanes. Also returns an answer for each, which is final if it is an error.

@@ -8,18 +8,19 @@
 //!
 //! Numbers have 8 bytes, big-endian.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
-use highwater_groups::queue::notes::{Note, Notes};
+use highwater_groups::queue::notes::Notes;
 use highwater_types::Timestamp;
 use ring::digest::{SHA256, digest};
 
 use super::Leader;
 use super::expiry::{Plan, note_of};
 use crate::streams::StreamReply;
-use crate::streams::calls::{ValueCall, ValueKind};
-use crate::streams::keys::VALUE_BYTES_MAX;
+use crate::streams::calls::{Lock, MemberRange, ValueCall, ValueKind};
+use crate::streams::values::{VALUE_BYTES_MAX, member_bytes};
 use crate::{ApiError, Result};
 
 const LOCK: Bytes = Bytes::from_static(b"l");
@@ -40,6 +41,23 @@ impl Leader<'_> {
                 self.change_notes(&|notes| Ok(insert(notes, members, *keeps_scores))).await
             }
             ValueCall::PopLowest { count } => self.change_notes(&|notes| pop_lowest(notes, *count, clock.now())).await,
+            ValueCall::DescribeLock {} => {
+                Ok(StreamReply { lock: held_lock(&notes(), clock.now()), ..StreamReply::default() })
+            }
+            ValueCall::Extend { token, ms, is_added } => {
+                self.change_notes(&|notes| Ok(extend(notes, token, *ms, *is_added, clock.now()))).await
+            }
+            ValueCall::Range(range) => Ok(StreamReply { members: select(&notes(), range)?, ..StreamReply::default() }),
+            ValueCall::Find { member } => {
+                let found = score_at(&notes(), &key_of(member)).map(|score| (score, Bytes::new()));
+                Ok(StreamReply { members: Vec::from_iter(found), ..StreamReply::default() })
+            }
+            ValueCall::Remove { members } => self.change_notes(&|notes| Ok(remove(notes, members, clock.now()))).await,
+            ValueCall::Size {} => {
+                let notes = notes();
+                let bytes = if is_in_use(&notes, clock.now()) { notes.bytes() } else { 0 };
+                Ok(StreamReply::counted(bytes as u64))
+            }
         }
     }
 }
@@ -49,20 +67,37 @@ pub(super) fn is_in_use(notes: &Notes, now: Timestamp) -> bool {
 }
 
 fn kind(notes: &Notes, now: Timestamp) -> Option<ValueKind> {
-    holder(notes, now).map(|_| ValueKind::Lock).or_else(|| members(notes, 0).next().map(|_| ValueKind::SortedSet))
+    held_lock(notes, now).map(|_| ValueKind::Lock).or_else(|| members(notes, 0).next().map(|_| ValueKind::SortedSet))
 }
 
-/// Returns the token of the lock, unless it is free.
-fn holder(notes: &Notes, now: Timestamp) -> Option<&[u8]> {
-    let (end, token) = notes.get(&LOCK)?.split_first_chunk()?;
-    (now.as_ms() < i64::from_be_bytes(*end)).then_some(token)
+/// Returns the lock, unless it is free.
+fn held_lock(notes: &Notes, now: Timestamp) -> Option<Lock> {
+    let note = notes.get(&LOCK)?;
+    let (end, token) = note.split_first_chunk()?;
+    let end = Timestamp::from_ms(i64::from_be_bytes(*end));
+    if end <= now {
+        return None;
+    }
+    Some(Lock { token: note.slice_ref(token), expires_at: (end < Timestamp::MAX).then_some(end) })
 }
 
 fn lock(notes: &Notes, token: &[u8], ms: Option<u64>, now: Timestamp) -> Plan {
-    if holder(notes, now).is_some() {
+    if held_lock(notes, now).is_some() {
         return Plan::default();
     }
-    let end = ms.map_or(Timestamp::MAX, |ms| now.plus_ms(ms));
+    hold_until(token, ms.map_or(Timestamp::MAX, |ms| now.plus_ms(ms)))
+}
+
+fn extend(notes: &Notes, token: &[u8], ms: u64, is_added: bool, now: Timestamp) -> Plan {
+    let Some(lock) = held_lock(notes, now).filter(|lock| lock.token == token) else { return Plan::default() };
+    let start = if is_added { lock.expires_at } else { Some(now) };
+    // Nothing can be added to a lock without an end.
+    let Some(start) = start else { return Plan::default() };
+    // The token is stored already, and its holder must not lose the lock to a full disk.
+    Plan { needs_room: false, ..hold_until(token, start.plus_ms(ms)) }
+}
+
+fn hold_until(token: &[u8], end: Timestamp) -> Plan {
     let notes =
         vec![(LOCK, Some([&end.as_ms().to_be_bytes(), token].concat().into())), note_of(Some(end.plus_ms(UNUSED_MS)))];
     // Workers have to go on while a full disk drains, so only a large token needs room.
@@ -70,7 +105,7 @@ fn lock(notes: &Notes, token: &[u8], ms: Option<u64>, now: Timestamp) -> Plan {
 }
 
 fn unlock(notes: &Notes, token: &[u8], now: Timestamp) -> Plan {
-    if holder(notes, now) != Some(token) {
+    if held_lock(notes, now).is_none_or(|lock| lock.token != token) {
         return Plan::default();
     }
     let notes = vec![(LOCK, None), note_of(Some(now.plus_ms(UNUSED_MS)))];
@@ -79,6 +114,10 @@ fn unlock(notes: &Notes, token: &[u8], now: Timestamp) -> Plan {
 
 fn key_of(member: &[u8]) -> Bytes {
     [b"m", digest(&SHA256, member).as_ref()].concat().into()
+}
+
+fn score_at(notes: &Notes, key: &[u8]) -> Option<u64> {
+    notes.get(key)?.first_chunk().copied().map(u64::from_be_bytes)
 }
 
 fn place_of(score: u64, member: &[u8]) -> Bytes {
@@ -101,7 +140,7 @@ fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan {
     let mut plan = Plan { needs_room: true, ..Plan::default() };
     for (member, score) in scores {
         let key = key_of(member);
-        let old = notes.get(&key).and_then(|old| old.first_chunk().copied()).map(u64::from_be_bytes);
+        let old = score_at(notes, &key);
         plan.reply.count += u64::from(old.is_none());
         if old.is_none_or(|old| !keeps_scores && old != score) {
             plan.notes.extend(old.map(|old| (place_of(old, member), None)));
@@ -117,19 +156,93 @@ fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan {
     plan
 }
 
-fn pop_lowest(notes: &Notes, count: usize, now: Timestamp) -> Result<Plan> {
-    let lowest: Vec<_> = members(notes, 0).take(count).collect();
-    if lowest.iter().map(|(_, member)| member.len() + 64).sum::<usize>() > VALUE_BYTES_MAX {
-        return Err(ApiError::invalid(format!("the members exceed {VALUE_BYTES_MAX} bytes; ask for fewer")));
+/// Collects members for an answer, and stops as soon as there are too many.
+fn within_limit(members: impl Iterator<Item = (u64, Bytes)>) -> Result<Vec<(u64, Bytes)>> {
+    let mut collected = Vec::new();
+    let mut bytes = 0;
+    for (score, member) in members {
+        bytes += member_bytes(&member);
+        if bytes > VALUE_BYTES_MAX {
+            return Err(ApiError::invalid(format!("the members exceed {VALUE_BYTES_MAX} bytes; ask for fewer")));
+        }
+        collected.push((score, member));
     }
-    let rests_on: Vec<Bytes> = lowest.iter().map(|(_, member)| key_of(member)).collect();
-    let places = lowest.iter().map(|(score, member)| place_of(*score, member));
-    let mut removed: Vec<Note> = places.chain(rests_on.iter().cloned()).map(|key| (key, None)).collect();
-    removed.extend((!lowest.is_empty()).then(|| note_of(Some(now.plus_ms(UNUSED_MS)))));
-    Ok(Plan {
-        rests_on,
-        notes: removed,
-        needs_room: false,
-        reply: StreamReply { members: lowest, ..StreamReply::default() },
-    })
+    Ok(collected)
+}
+
+fn select(notes: &Notes, range: &MemberRange) -> Result<Vec<(u64, Bytes)>> {
+    let by_score = || members(notes, range.score_min).take_while(|(score, _)| *score <= range.score_max);
+    // A worker that polls for the first few members should not pay for counting all of them.
+    let needs_count = range.is_reversed || range.first_rank < 0 || range.last_rank < 0;
+    let count = if needs_count { by_score().count() } else { usize::MAX };
+    let positions = positions_of(range, count);
+    let mut selected = within_limit(by_score().skip(positions.start).take(positions.len()))?;
+    if range.is_reversed {
+        selected.reverse();
+    }
+    Ok(selected)
+}
+
+/// Returns the positions of the selected ranks among `count` members, counted from the lowest score.
+fn positions_of(range: &MemberRange, count: usize) -> Range<usize> {
+    let magnitude = |rank: i64| usize::try_from(rank.unsigned_abs()).unwrap_or(usize::MAX);
+    let first = magnitude(range.first_rank);
+    let last = magnitude(range.last_rank);
+    let start = if range.first_rank < 0 { count.saturating_sub(first) } else { first.min(count) };
+    let end = if range.last_rank < 0 { count.saturating_sub(last - 1) } else { last.saturating_add(1).min(count) };
+    let end = end.max(start);
+    if range.is_reversed { count - end..count - start } else { start..end }
+}
+
+fn pop_lowest(notes: &Notes, count: usize, now: Timestamp) -> Result<Plan> {
+    let lowest = within_limit(members(notes, 0).take(count))?;
+    let plan = removal(&lowest, now);
+    Ok(Plan { reply: StreamReply { members: lowest, ..StreamReply::default() }, ..plan })
+}
+
+fn remove(notes: &Notes, members: &[Bytes], now: Timestamp) -> Plan {
+    let distinct: BTreeSet<&Bytes> = members.iter().collect();
+    let with_score = |member: &Bytes| Some((score_at(notes, &key_of(member))?, member.clone()));
+    let found: Vec<_> = distinct.into_iter().filter_map(with_score).collect();
+    removal(&found, now)
+}
+
+/// Returns the plan that removes members of the set, and answers with their number.
+fn removal(members: &[(u64, Bytes)], now: Timestamp) -> Plan {
+    let mut plan = Plan { reply: StreamReply::counted(members.len() as u64), ..Plan::default() };
+    for (score, member) in members {
+        let key = key_of(member);
+        plan.notes.push((place_of(*score, member), None));
+        plan.notes.push((key.clone(), None));
+        plan.rests_on.push(key);
+    }
+    if !members.is_empty() {
+        plan.notes.push(note_of(Some(now.plus_ms(UNUSED_MS))));
+    }
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The model numbers each member from both ends, and keeps those whose numbers lie within the ranks.
+    #[test]
+    fn ranks_count_from_either_end_in_either_direction() {
+        let ranks = [i64::MIN, -5, -4, -3, -2, -1, 0, 1, 2, 3, 4, i64::MAX];
+        let pairs = ranks.into_iter().flat_map(|first| ranks.map(|last| (first, last)));
+        for (first_rank, last_rank) in pairs {
+            for (count, is_reversed) in [(0, false), (0, true), (1, true), (4, false), (4, true)] {
+                let is_selected = |position: &i64| {
+                    let rank = if is_reversed { count - 1 - position } else { *position };
+                    let like = |bound: i64| if bound < 0 { rank - count } else { rank };
+                    like(first_rank) >= first_rank && like(last_rank) <= last_rank
+                };
+                let wanted: Vec<_> = (0..count).filter(is_selected).map(|it| usize::try_from(it).unwrap()).collect();
+                let range = MemberRange { score_min: 0, score_max: 0, first_rank, last_rank, is_reversed };
+                let positions = positions_of(&range, usize::try_from(count).unwrap());
+                assert_eq!(Vec::from_iter(positions), wanted, "{range:?} of {count}");
+            }
+        }
+    }
 }

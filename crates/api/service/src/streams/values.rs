@@ -1,0 +1,117 @@
+//! The lock and the sorted set of a name, from any node.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_types::Operation::{Describe, Read, Write};
+use highwater_types::{Operation, QuotaKind};
+
+use super::calls::{Lock, MemberRange, ValueCall, ValueKind};
+use super::{Kind, Stream, StreamCall, StreamReply};
+use crate::{ApiError, Result};
+
+/// The most bytes of a token, or of the members in one request or answer.
+pub(super) const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// Returns how much a member counts towards that limit.
+pub(super) const fn member_bytes(member: &[u8]) -> usize {
+    member.len() + 64
+}
+
+fn check_size(bytes: usize) -> Result<()> {
+    if bytes > VALUE_BYTES_MAX {
+        let text = format!("the values have {bytes} bytes, and the limit is {VALUE_BYTES_MAX}; send less at once");
+        return Err(ApiError::invalid(text));
+    }
+    Ok(())
+}
+
+impl Stream {
+    pub fn value_kind(&self) -> BoxFuture<'_, Result<Option<ValueKind>>> {
+        Box::pin(async move { Ok(self.ask_values("describe_stream", Describe, ValueCall::Kind {}).await?.kind) })
+    }
+
+    /// Takes the lock for so many milliseconds, or until it is released. Returns false if somebody has it.
+    pub fn lock(&self, token: Bytes, ms: Option<u64>) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.store("lock", token.len(), ValueCall::Lock { token, ms }).await? > 0) })
+    }
+
+    /// Returns the lock, unless it is free.
+    pub fn held_lock(&self) -> BoxFuture<'_, Result<Option<Lock>>> {
+        Box::pin(async move { Ok(self.ask_values("read_lock", Read, ValueCall::DescribeLock {}).await?.lock) })
+    }
+
+    /// Keeps the lock for so many milliseconds from now, or with `is_added` from its present end. Returns false unless it is
+    /// held with this token.
+    pub fn extend_lock(&self, token: Bytes, ms: u64, is_added: bool) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            check_size(token.len())?;
+            let reply = self.ask_values("lock", Write, ValueCall::Extend { token, ms, is_added }).await?;
+            Ok(reply.count > 0)
+        })
+    }
+
+    /// Releases the lock if it was taken with this token.
+    pub fn unlock(&self, token: Bytes) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.ask_values("unlock", Write, ValueCall::Unlock { token }).await?.count > 0) })
+    }
+
+    /// Adds members with their scores to the sorted set, and returns how many are new. The others get their new scores, unless
+    /// it `keeps_scores`.
+    pub fn insert_members(&self, members: Vec<(u64, Bytes)>, keeps_scores: bool) -> BoxFuture<'_, Result<u64>> {
+        let bytes = members.iter().map(|(_, member)| member_bytes(member)).sum();
+        Box::pin(self.store("insert_members", bytes, ValueCall::Insert { members, keeps_scores }))
+    }
+
+    /// Returns the number of members with scores from `min` to `max`.
+    pub fn count_members(&self, min: u64, max: u64) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { Ok(self.ask_values("count_members", Read, ValueCall::Count { min, max }).await?.count) })
+    }
+
+    /// Returns members with their scores.
+    pub fn select_members(&self, range: MemberRange) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
+        Box::pin(async move {
+            let members = self.ask_values("read_members", Read, ValueCall::Range(range)).await?.members;
+            let bytes: usize = members.iter().map(|(_, member)| member.len()).sum();
+            self.service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
+            Ok(members)
+        })
+    }
+
+    /// Returns the score of a member.
+    pub fn score_of(&self, member: Bytes) -> BoxFuture<'_, Result<Option<u64>>> {
+        Box::pin(async move {
+            check_size(member_bytes(&member))?;
+            let reply = self.ask_values("read_members", Read, ValueCall::Find { member }).await?;
+            Ok(reply.members.first().map(|(score, _)| *score))
+        })
+    }
+
+    /// Removes members, and returns how many of them the set had.
+    pub fn remove_members(&self, members: Vec<Bytes>) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            check_size(members.iter().map(|member| member_bytes(member)).sum())?;
+            Ok(self.ask_values("remove_members", Write, ValueCall::Remove { members }).await?.count)
+        })
+    }
+
+    /// Removes and returns the members with the lowest scores.
+    pub fn pop_lowest(&self, count: usize) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
+        Box::pin(async move { Ok(self.ask_values("pop_members", Read, ValueCall::PopLowest { count }).await?.members) })
+    }
+
+    pub(super) async fn ask_values(
+        &self,
+        action: &'static str,
+        operation: Operation,
+        call: ValueCall,
+    ) -> Result<StreamReply> {
+        Ok(self.ask(action, operation, Kind::Values, StreamCall::Value(call)).await?.unwrap_or_default())
+    }
+
+    async fn store(&self, action: &'static str, bytes: usize, call: ValueCall) -> Result<u64> {
+        self.service.check(action, &self.access(Write))?;
+        check_size(bytes)?;
+        self.service.pay(QuotaKind::ProducerByteRate, || bytes).await;
+        Ok(self.creating(Kind::Values, || self.call(Kind::Values, None, StreamCall::Value(call.clone()))).await?.count)
+    }
+}
