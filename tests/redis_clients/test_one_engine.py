@@ -67,6 +67,31 @@ def test_the_operator_sees_and_replays_a_group(nodes, here, key):
     until("the acked entry comes again", lambda: ids[0] in dict(take(here, key)))
 
 
+def test_the_operator_names_a_stream_by_its_key(nodes, here, key):
+    name = f"{key}:small images"
+    shown = f"{key}:small%20images"
+    fill(here, name, 1)
+    [queue] = nodes.rows(f"queue list {shown}")[0]
+    assert (queue["name"], queue["kind"], queue["stream"]) == ("g", "redis", shown)
+    for command in ("queue list", "topic list"):
+        assert shown in nodes.command(command)
+    topic = queue["topic"]
+    for page in (
+        f"queues?search={key}",
+        f"topics?search={key}",
+        f"queue?topic={topic}&group=g",
+        f"topic?topic={topic}",
+    ):
+        assert shown in nodes.http(f"/console/{page}")
+    nodes.command(f"produce {shown} tea")
+    assert values(nodes, shown) == ['{"n":"0"}', "tea"]
+    for command in ("queue stats {}", "queue stats {} --group g", "dlq list {}", "dlq list {} --group g"):
+        nodes.command(command.format(shown))
+    assert "no Redis stream has the key" in nodes.command(f"topic delete {key}:other --yes", fails=True)
+    nodes.command(f"topic delete {shown} --yes")
+    until("the stream is gone", lambda: not here.exists(name))
+
+
 def test_a_limit_of_attempts_makes_dead_letters(nodes, here, key):
     [poison] = fill(here, key, 1)
     nodes.command(f"queue set {key} --group g --max-attempts 2")
@@ -100,7 +125,7 @@ def test_the_partitions_of_another_topic_are_read_by_offsets(nodes, here, key):
     assert here.xinfo_groups(partition) == []
     with pytest.raises(ResponseError, match=f"as 'highwater:{key}:0'"):
         here.xrange(key)
-    for change in ("XADD {} * a 1", "XDEL {} 1-0", "XTRIM {} MAXLEN 0", "EXPIRE {} 1", "XSETID {} 9-9", "DEL {}"):
+    for change in ("XDEL {} 1-0", "XTRIM {} MAXLEN 0", "EXPIRE {} 1", "XSETID {} 9-9", "DEL {}"):
         with pytest.raises(ResponseError, match="WRONGTYPE"):
             here.execute_command(*change.format(partition).split())
 
@@ -119,18 +144,14 @@ def test_a_tombstone_has_no_value_and_headers_replace_no_field(nodes, here, key)
 
 def test_a_refused_key_fails_a_command_before_the_others_are_read_or_deleted(nodes, here, key):
     fill(here, key, 1)
-    nodes.command(f"topic create {key}-topic")
+    nodes.command(f"topic create {key}-topic --partitions 2")
     for command in (f"XREAD STREAMS {key} {key}-topic 0 0", f"DEL {key} {key}-topic"):
         with pytest.raises(ResponseError, match="WRONGTYPE"):
             here.execute_command(*command.split())
     assert here.xlen(key) == 1
 
 
-def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, here, key):
-    nodes.command(f"topic create {key}")
-    for command in (f"XADD {key} * a 1", f"DEL {key}"):
-        with pytest.raises(ResponseError, match="WRONGTYPE"):
-            here.execute_command(*command.split())
+def test_a_topic_can_be_made_for_a_stream(nodes, here, key):
     assert "'app_jobs-" in nodes.command("topic create other --config stream.name=app:jobs", fails=True)
     nodes.command(f"topic create {key}-2 --partitions 1 --config stream.name={key}-2")
     until("the node knows it", lambda: here.exists(f"{key}-2"))

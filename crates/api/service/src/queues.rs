@@ -61,7 +61,7 @@ pub(crate) use self::local::{
 pub(crate) use self::metrics::QueueSource;
 pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::names::listing;
-pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
+pub use self::names::{AMQP_KIND, OWN_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
 pub(crate) use self::partitions::CALLS_MAX;
 pub(crate) use self::router::{Delay, route_message};
 pub use self::settings::default_queue_settings;

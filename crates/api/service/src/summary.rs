@@ -32,6 +32,8 @@ pub struct Summary {
     /// The number of nodes that have reported.
     pub nodes_answering: usize,
     pub topics: BTreeMap<TopicName, TopicSummary>,
+    /// The keys of the streams among them, by topic.
+    pub streams: BTreeMap<TopicName, String>,
     /// The queue groups, by topic and name.
     pub queues: BTreeMap<(TopicName, String), QueueSummary>,
     /// The consumer groups, if they were requested.
@@ -306,6 +308,9 @@ impl Service {
         let mut summary = Summary { nodes, nodes_answering, is_standby, ..Summary::default() };
         let topics = image.topics().filter(|topic| !topic.is_internal());
         for topic in topics.filter(|topic| self.may(&Access::topic(Operation::Describe, topic.name.as_str()))) {
+            if let Some(key) = crate::streams::key_of(topic) {
+                summary.streams.insert(topic.name.clone(), key.to_owned());
+            }
             let counts = summary.topics.entry(topic.name.clone()).or_default();
             (counts.partitions, counts.replicas) = (topic.partition_count(), topic.replicas);
             for (partition, _) in topic.numbered_partitions() {

@@ -27,6 +27,7 @@ use crate::args::{ConnectArgs, OnCluster};
 use crate::error::{About as _, CliError};
 use crate::output::OutputArgs;
 use crate::text::list;
+use crate::topic_arg::TopicArg;
 
 /// The subcommands of `highwater cluster`.
 #[derive(Debug, Subcommand)]
@@ -93,7 +94,7 @@ pub(crate) enum ClusterVerb {
     /// Make another replica the leader of a partition
     Transfer {
         /// The topic
-        topic: TopicName,
+        topic: TopicArg,
         /// The partition
         #[arg(long, value_name = "PARTITION", default_value_t = 0)]
         partition: u32,
@@ -106,7 +107,7 @@ pub(crate) enum ClusterVerb {
     /// Move the replicas of a partition to other nodes
     Move {
         /// The topic
-        topic: TopicName,
+        topic: TopicArg,
         /// The partition
         #[arg(long, value_name = "PARTITION", default_value_t = 0)]
         partition: u32,
@@ -184,6 +185,7 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             if dry_run { Ok(()) } else { wait.until_done(|| wait::moves(admin)).await }
         }
         ClusterVerb::Transfer { topic, partition, to, wait } => {
+            let topic = topic.resolve(admin).await?;
             let (partition, to) = (PartitionId::new(partition), NodeId::new(to));
             admin.transfer_leader(topic.as_str(), partition, to).await.about(&topic)?;
             let begun = format!("partition {partition} of {topic} is being handed to node {to}");
@@ -191,9 +193,11 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             wait.report(|| wait::transfer(admin, &topic, partition, to), begun, done).await
         }
         ClusterVerb::Move { topic, partition, cancel: true, wait, .. } => {
+            let topic = topic.resolve(admin).await?;
             cancel_move(admin, &topic, PartitionId::new(partition), wait).await
         }
         ClusterVerb::Move { topic, partition, to, wait, .. } => {
+            let topic = topic.resolve(admin).await?;
             let (partition, to) = (PartitionId::new(partition), to.into_iter().map(NodeId::new).collect::<Vec<_>>());
             admin.move_replicas(topic.as_str(), partition, &to).await.about(&topic)?;
             let begun = format!("partition {partition} of {topic} is moving to nodes {}", list(&to));

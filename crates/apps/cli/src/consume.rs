@@ -18,7 +18,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use highwater_client::{Client, PartitionId, Position, ReadError, ReadRecord};
 use highwater_notation::condition::{Condition, RecordParts};
-use highwater_types::{Timestamp, TopicName};
+use highwater_types::Timestamp;
 
 use crate::args::ConnectArgs;
 use crate::console::{Progress, remark};
@@ -28,6 +28,7 @@ use crate::record_format::{RecordFormat, escape_from};
 use crate::record_json::{self, DecodedFields, JsonBytes, Printable};
 use crate::schemas::{SchemaArgs, Schemas};
 use crate::sink::Sink;
+use crate::topic_arg::TopicArg;
 
 /// How long no records arrive before a person is told that the command waits for them.
 const WAITING_AFTER: Duration = Duration::from_secs(1);
@@ -50,7 +51,7 @@ With --group, Ctrl-C commits the printed records and leaves the group. If the co
 reader may print the last records again.")]
 pub(crate) struct ConsumeArgs {
     /// The topic to read
-    topic: TopicName,
+    topic: TopicArg,
     /// Where to start: start, end, an offset, -5 for the last 5 records of each partition, or @TIME. TIME is in ms
     /// since 1970, a date such as 2026-01-31 (UTC) or 2026-01-31T08:00:00Z, or relative, such as -15m for 15 minutes
     /// ago. With --group, this applies only to partitions that the group has not read yet [default: start]
@@ -157,7 +158,7 @@ async fn watching_transactions<T>(client: &Client, args: &ConsumeArgs, reading: 
     let only = args.partition.map(PartitionId::new);
     tokio::select! {
         result = reading => result,
-        never = held_back::tell_of_transactions(client.admin(), args.topic.clone(), only) => match never {},
+        never = held_back::tell_of_transactions(client.admin(), args.topic.name.clone(), only) => match never {},
     }
 }
 

@@ -22,6 +22,7 @@ use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, OutputForm};
 use crate::queue::{QueueArg, QueueName};
 use crate::schemas::SchemaArgs;
+use crate::topic_arg::TopicArg;
 
 const WHERE: &str = "\
 Conditions, which may be combined with and, or, not and parentheses:
@@ -123,13 +124,15 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<DlqVerb>) -> Resu
             let is_bare = group.is_none() && vhost.is_none() && max.is_none() && filter == DeadFilter::new();
             // For programs, a topic alone always means the counts of its queues.
             if is_bare
-                && let Ok(queues) = admin.list_queues(Some(name)).await
+                && let Ok(topic) = name.parse::<TopicArg>()
+                && let Ok(topic) = topic.resolve(&admin).await
+                && let Ok(queues) = admin.list_queues(Some(topic.as_str())).await
                 && (queues.len() > 1
                     || output.output == OutputForm::Json
                     // A queue that the list hides from the user gets a refusal below.
                     || queues.is_empty() && admin.lookup_queue(name, None).await.is_err())
             {
-                return list::overview(&admin, Some(&name.parse()?), output.output).await;
+                return list::overview(&admin, Some(&topic), output.output).await;
             }
             QueueArg { topic: name.clone(), group: group.clone(), vhost: vhost.clone() }.resolve(&admin).await?
         }

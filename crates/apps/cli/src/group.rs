@@ -10,7 +10,6 @@ mod seek;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use highwater_client::GroupState;
-use highwater_types::TopicName;
 use serde_json::json;
 
 use self::report::{Description, GroupRow};
@@ -20,6 +19,7 @@ use crate::error::{About as _, CliError, Subject};
 use crate::names::Names;
 use crate::output::OutputArgs;
 use crate::queue::{self, QueueName};
+use crate::topic_arg::TopicArg;
 
 /// The states of a consumer group.
 static STATES: Names<GroupState> = Names(&[
@@ -83,7 +83,7 @@ pub(crate) enum GroupVerb {
         group: String,
         /// The topic of the queue group
         #[arg(short, long, value_name = "TOPIC")]
-        topic: TopicName,
+        topic: TopicArg,
         /// The reason, which 'queue stats' shows
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
@@ -97,7 +97,7 @@ pub(crate) enum GroupVerb {
         group: String,
         /// The topic of the queue group
         #[arg(short, long, value_name = "TOPIC")]
-        topic: TopicName,
+        topic: TopicArg,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -132,10 +132,10 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<GroupVerb>) -> Re
             output.done(text, &json!({"group": group, "member": member, "removed": true}))
         }
         GroupVerb::Pause { group, topic, reason, output } => {
-            queue::pause(&admin, &QueueName::new(topic, group), &reason, output).await
+            queue::pause(&admin, &QueueName::new(topic.resolve(&admin).await?, group), &reason, output).await
         }
         GroupVerb::Resume { group, topic, output } => {
-            queue::resume(&admin, &QueueName::new(topic, group), output).await
+            queue::resume(&admin, &QueueName::new(topic.resolve(&admin).await?, group), output).await
         }
     }
 }

@@ -55,6 +55,7 @@ mod sink;
 mod test_clock;
 mod token;
 mod topic;
+mod topic_arg;
 mod transaction;
 mod user;
 mod webhook;

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, LocateBy, LocatedMessage, MessageStatus, Offset, PartitionId, RequestError};
-use highwater_types::{ErrorCode, TopicName};
+use highwater_types::ErrorCode;
 
 use crate::args::OnCluster;
 use crate::console::remark;
@@ -16,6 +16,7 @@ use crate::queue::parse_offset;
 use crate::queue::status::StatusRow;
 use crate::record_json::OwnedJsonBytes;
 use crate::text::{count, time};
+use crate::topic_arg::TopicArg;
 
 /// The subcommands of `highwater message`.
 #[derive(Debug, Subcommand)]
@@ -36,7 +37,7 @@ highwater message where <TOPIC> --key <KEY>
 pub(crate) struct WhereArgs {
     /// The topic [default with --id: all]
     #[arg(required_unless_present = "id")]
-    topic: Option<TopicName>,
+    topic: Option<TopicArg>,
     /// The partition of the message
     #[arg(long, value_name = "PARTITION", requires = "offset")]
     partition: Option<u32>,
@@ -66,6 +67,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<MessageVerb>) -> 
     let (by, what) = by(&args);
     let admin = connect.admin().await?;
     let Some(topic) = &args.topic else { return anywhere(&admin, &args).await };
+    let topic = &topic.resolve(&admin).await?;
     let found = match admin.locate(topic.as_str(), by, args.max, args.look_back).await {
         Err(RequestError::Server(error)) if error.code == ErrorCode::OffsetOutOfRange => {
             return Err(CliError::NotThere(error.to_string()));

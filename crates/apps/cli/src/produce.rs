@@ -34,6 +34,7 @@ use crate::names::Names;
 use crate::output::OutputForm;
 use crate::signals::Signals;
 use crate::sink::Sink;
+use crate::topic_arg::TopicArg;
 
 /// Arguments of `highwater produce`.
 #[derive(Debug, Args)]
@@ -44,7 +45,7 @@ use crate::sink::Sink;
                         Errors include the number of acknowledged records.")]
 pub(crate) struct ProduceArgs {
     /// The topic
-    topic: TopicName,
+    topic: TopicArg,
     /// Values to send, one record each [default: the lines of standard input]
     #[arg(value_name = "VALUE")]
     values: Vec<String>,
@@ -148,11 +149,11 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
         .compression(args.sending.compression)
         .delivery_timeout(args.timeout)
         .build();
-    let mut topic = Topic::new(args.topic.clone(), &found);
+    let mut topic = Topic::new(args.topic.name.clone(), &found);
     if (args.from_json || args.from_csv) && !args.new_time {
         // Without the permission to see the queues, there is only no warning.
         let queues =
-            signals.interrupt(async { Ok(client.admin().list_queues(Some(args.topic.as_str())).await) }).await?;
+            signals.interrupt(async { Ok(client.admin().list_queues(Some(args.topic.name.as_str())).await) }).await?;
         topic.briefest = queues.into_iter().flatten().filter_map(|queue| Some((queue.ttl?, queue.name?))).min();
     }
     let source = Source::new(&args, topic.batch_bytes_max);
@@ -183,7 +184,9 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
 /// Looks up the topic before any input is read, so that a wrong name is reported immediately.
 async fn find(args: &ProduceArgs) -> Result<(Client, TopicDescription), CliError> {
     let client = args.connect.client().await?;
-    let found = client.admin().describe_topic(args.topic.as_str()).await.about(&args.topic)?;
+    let admin = client.admin();
+    let topic = args.topic.resolve(&admin).await?;
+    let found = admin.describe_topic(topic.as_str()).await.about(&topic)?;
     Ok((client, found))
 }
 

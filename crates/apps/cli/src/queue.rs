@@ -16,7 +16,6 @@ mod work;
 
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, Offset, PartitionId, Timestamp};
-use highwater_types::TopicName;
 use serde_json::json;
 
 pub(crate) use self::name::{QueueArg, QueueName};
@@ -26,6 +25,7 @@ use crate::error::{About as _, CliError};
 use crate::output::OutputArgs;
 use crate::position::parse_moment;
 use crate::text::{count, time};
+use crate::topic_arg::TopicArg;
 
 /// The subcommands of `highwater queue`.
 #[derive(Debug, Subcommand)]
@@ -48,7 +48,7 @@ pub(crate) enum QueueVerb {
     #[command(visible_alias = "ls")]
     List {
         /// Only queues of this topic [default: all]
-        topic: Option<TopicName>,
+        topic: Option<TopicArg>,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -144,7 +144,11 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
         QueueVerb::Work(args) => work::run(&client, args).await,
         QueueVerb::Peek(args) => peek::run(&admin, args).await,
         QueueVerb::Stats { queue, output } => setup::run(&admin, &queue.resolve(&admin).await?, output).await,
-        QueueVerb::List { topic, output } => output.print(&list::overview(&admin, topic.as_ref()).await?),
+        QueueVerb::List { topic: None, output } => output.print(&list::overview(&admin, None).await?),
+        QueueVerb::List { topic: Some(topic), output } => {
+            let topic = topic.resolve(&admin).await?;
+            output.print(&list::overview(&admin, Some(&topic)).await?)
+        }
         QueueVerb::Replay(args) => replay::run(&admin, args).await,
         QueueVerb::Delete { queue, output, .. } => {
             let queue = queue.resolve(&admin).await?;

@@ -19,6 +19,7 @@ use crate::key_value::KeyValue;
 use crate::output::{OutputArgs, OutputForm, print_line};
 use crate::restore::report::{DeletedRow, Restored};
 use crate::text::count;
+use crate::topic_arg::TopicArg;
 
 /// How long to wait after a change until the leaders report all replicas as in sync.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,7 +45,7 @@ pub(crate) enum TopicVerb {
     #[command(alias = "show", alias = "info", alias = "get")]
     Describe {
         /// The topic
-        topic: TopicName,
+        topic: TopicArg,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -55,7 +56,7 @@ pub(crate) enum TopicVerb {
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         /// The topic
-        topic: TopicName,
+        topic: TopicArg,
         /// Confirm the deletion, which cannot be undone without tiered storage
         #[arg(short, long)]
         yes: bool,
@@ -109,7 +110,7 @@ pub(crate) struct CreateArgs {
 #[group(id = "change", required = true, multiple = true, args = ["config", "unset", "partitions", "replicas"])]
 pub(crate) struct AlterArgs {
     /// The topic
-    topic: TopicName,
+    topic: TopicArg,
     /// A setting to change; may be repeated
     #[arg(short, long = "config", value_name = "KEY=VALUE")]
     config: Vec<KeyValue>,
@@ -143,10 +144,12 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TopicVerb>) -> Re
             output.print(&admin.list_topics().await?.iter().map(TopicRow::new).collect::<Vec<_>>())
         }
         TopicVerb::Describe { topic, output } => {
+            let topic = topic.resolve(&admin).await?;
             output.print(&Description::new(admin.describe_topic(topic.as_str()).await.about(&topic)?))
         }
         TopicVerb::Alter(args) => alter(&admin, args).await,
         TopicVerb::Delete { topic, output, .. } => {
+            let topic = topic.resolve(&admin).await?;
             admin.delete_topic(topic.as_str()).await.about(&topic)?;
             output.done(format_args!("deleted {topic}"), &json!({"topic": topic.as_str(), "deleted": true}))
         }
@@ -198,8 +201,9 @@ async fn alter(admin: &Admin, args: AlterArgs) -> Result<(), CliError> {
     if let Some(count) = args.replicas {
         change = change.replicas(count);
     }
-    admin.alter_topic(args.topic.as_str(), change).await.about(&args.topic)?;
-    args.output.print(&Description::new(describe_in_sync(admin, &args.topic).await?))
+    let topic = args.topic.resolve(admin).await?;
+    admin.alter_topic(topic.as_str(), change).await.about(&topic)?;
+    args.output.print(&Description::new(describe_in_sync(admin, &topic).await?))
 }
 
 /// Kafka's tools send these settings, so the cluster stores them, but a person should not rely on them.

@@ -1777,6 +1777,9 @@ pub struct Topic {
     pub replicas: u32,
     #[prost(message, repeated, tag = "4")]
     pub partitions: ::prost::alloc::vec::Vec<Partition>,
+    /// The key of the stream, if the topic stores one.
+    #[prost(string, tag = "5")]
+    pub stream: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Partition {
@@ -8147,7 +8150,7 @@ pub struct QueueListing {
     /// The name by which its clients know it: that of the AMQP or SQS queue, or else that of the group.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
-    /// "amqp", "sqs" or "highwater".
+    /// "amqp", "sqs", "redis" or "highwater".
     #[prost(string, tag = "4")]
     pub kind: ::prost::alloc::string::String,
     /// The virtual host of an AMQP queue.
@@ -8159,6 +8162,9 @@ pub struct QueueListing {
     /// Absent unless requested, or if no leader has answered.
     #[prost(message, optional, tag = "7")]
     pub counts: ::core::option::Option<QueueOverview>,
+    /// The key of the stream, if the topic stores one.
+    #[prost(string, tag = "8")]
+    pub stream: ::prost::alloc::string::String,
 }
 /// The state of a queue over all its partitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -356,16 +356,18 @@ class DescribeTopicResponse(_message.Message):
     def __init__(self, topic: _Optional[_Union[Topic, _Mapping]] = ..., config: _Optional[_Iterable[_Union[ConfigValue, _Mapping]]] = ...) -> None: ...
 
 class Topic(_message.Message):
-    __slots__ = ("name", "id", "replicas", "partitions")
+    __slots__ = ("name", "id", "replicas", "partitions", "stream")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: str
     replicas: int
     partitions: _containers.RepeatedCompositeFieldContainer[Partition]
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ...) -> None: ...
+    stream: str
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ..., stream: _Optional[str] = ...) -> None: ...
 
 class Partition(_message.Message):
     __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction", "remote", "disk_bytes")

@@ -513,7 +513,7 @@ class ListQueuesResponse(_message.Message):
     def __init__(self, queues: _Optional[_Iterable[_Union[QueueListing, _Mapping]]] = ..., omissions: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class QueueListing(_message.Message):
-    __slots__ = ("topic", "group", "name", "kind", "vhost", "ttl_ms", "counts")
+    __slots__ = ("topic", "group", "name", "kind", "vhost", "ttl_ms", "counts", "stream")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -521,6 +521,7 @@ class QueueListing(_message.Message):
     VHOST_FIELD_NUMBER: _ClassVar[int]
     TTL_MS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     name: str
@@ -528,7 +529,8 @@ class QueueListing(_message.Message):
     vhost: str
     ttl_ms: int
     counts: QueueOverview
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[str] = ..., vhost: _Optional[str] = ..., ttl_ms: _Optional[int] = ..., counts: _Optional[_Union[QueueOverview, _Mapping]] = ...) -> None: ...
+    stream: str
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[str] = ..., vhost: _Optional[str] = ..., ttl_ms: _Optional[int] = ..., counts: _Optional[_Union[QueueOverview, _Mapping]] = ..., stream: _Optional[str] = ...) -> None: ...
 
 class QueueOverview(_message.Message):
     __slots__ = ("due", "delayed", "leased", "dead", "workers", "state", "oldest_age_ms", "attention")

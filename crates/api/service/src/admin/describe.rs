@@ -21,6 +21,7 @@ pub(super) fn topic_of(service: &Service, topic: &Topic, replicas: &Replicas, ha
         id: topic.id.to_string(),
         replicas: topic.replicas,
         partitions: topic.numbered_partitions().map(partition).collect(),
+        stream: crate::streams::key_of(topic).unwrap_or_default().to_owned(),
     }
 }
 

@@ -9,6 +9,7 @@ use highwater_types::{ErrorCode, Operation, PartitionId, TopicName, TopicPartiti
 
 use super::Declared;
 use crate::management::printable;
+use crate::streams::{NAME_BYTES_MAX, key_of, topic_of_key};
 use crate::summary::Summary;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
@@ -16,6 +17,7 @@ use crate::{ApiError, Result, Service};
 /// The kinds of queues in a [`v1::QueueListing`].
 pub const AMQP_KIND: &str = "amqp";
 pub const SQS_KIND: &str = "sqs";
+pub const REDIS_KIND: &str = "redis";
 pub const OWN_KIND: &str = "highwater";
 
 /// The most queues that an error names.
@@ -24,14 +26,21 @@ const NAMED_MAX: usize = 8;
 /// Returns a queue group with its name, and without counts.
 pub(crate) fn listing(image: &MetadataImage, topic: &Topic, group: &str) -> v1::QueueListing {
     let declared = Declared::of(image, topic.id, group);
+    let stream = key_of(topic).unwrap_or_default().to_owned();
     let (kind, vhost, ttl_ms) = match &declared {
         Some(Declared::Amqp(queue)) => (AMQP_KIND, queue.vhost.clone(), queue.options.message_ttl_ms),
         Some(Declared::Sqs(queue)) => (SQS_KIND, String::new(), Some(u64::from(queue.retention_s) * 1_000)),
+        None if !stream.is_empty() => (REDIS_KIND, String::new(), None),
         None => (OWN_KIND, String::new(), None),
     };
     let name = declared.as_ref().map_or(group, Declared::name).to_owned();
     let (topic, group, kind) = (topic.name.to_string(), group.to_owned(), kind.to_owned());
-    v1::QueueListing { topic, group, name, kind, vhost, ttl_ms, counts: None }
+    v1::QueueListing { topic, group, name, kind, vhost, ttl_ms, counts: None, stream }
+}
+
+/// Returns whether the queues of a kind are declared under names of their own, and so own their topics.
+pub fn is_declared_kind(kind: &str) -> bool {
+    kind == AMQP_KIND || kind == SQS_KIND
 }
 
 impl Service {
@@ -92,7 +101,9 @@ impl Service {
         }
         all.retain(|it| request.vhost.is_none() || it.kind == AMQP_KIND && is_wanted(&it.vhost));
         let has_name = all.iter().any(|it| it.name == name);
-        all.retain(|it| if has_name { it.name == name } else { it.topic == name });
+        let stream_topic = if name.len() <= NAME_BYTES_MAX { topic_of_key(name) } else { String::new() };
+        let is_on_topic = |it: &v1::QueueListing| it.topic == name || !it.stream.is_empty() && it.topic == stream_topic;
+        all.retain(|it| if has_name { it.name == name } else { is_on_topic(it) });
         match all.as_slice() {
             [only] => Ok(v1::QueueListing { counts: None, ..only.clone() }),
             [] => Err(self.no_such_queue(&request, named.into_iter().map(|it| &**it))),
@@ -125,7 +136,11 @@ impl Service {
 }
 
 fn ambiguous(name: &str, queues: &[v1::QueueListing]) -> ApiError {
-    let options = queues.iter().take(NAMED_MAX).map(|it| format!("'{} --group {}'", it.topic, shell_word(&it.group)));
+    let option = |it: &v1::QueueListing| {
+        let topic = if it.stream.is_empty() { &it.topic } else { &it.stream };
+        format!("'{} --group {}'", shell_word(topic), shell_word(&it.group))
+    };
+    let options = queues.iter().take(NAMED_MAX).map(option);
     let (options, more) = (options.collect::<Vec<_>>().join(", "), if queues.len() > NAMED_MAX { ", …" } else { "" });
     let vhost = if queues.iter().any(|it| it.kind == AMQP_KIND) { "the virtual host, or " } else { "" };
     let text = format!(

@@ -33,10 +33,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliError> {
     let (mut signals, printer) = (Signals::listen()?, Printer::new(&mut args)?);
     let client = args.connect.client().await?;
-    report_missing_quorum(&client, &args.topic);
+    report_missing_quorum(&client, &args.topic.name);
+    signals.interrupt(args.topic.resolve(&client.admin())).await?;
     let (consumer, ends) = signals.interrupt(open(&client, &args, group)).await?;
     let mut session = GroupReader {
-        topic: args.topic.clone(),
+        topic: args.topic.name.clone(),
         is_by_record: args.count.is_some(),
         idle_max: args.exit_when_idle,
         ends,
@@ -56,7 +57,7 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
 }
 
 async fn open(client: &Client, args: &ConsumeArgs, group: String) -> Result<(Consumer, Option<EndOffsets>), CliError> {
-    let (admin, topic) = (client.admin(), &args.topic);
+    let (admin, topic) = (client.admin(), &args.topic.name);
     // A consumer group may wait for a topic that does not exist yet, but a user with a typo in the name would wait
     // forever.
     let found = admin.describe_topic(topic.as_str()).await.about(topic)?;

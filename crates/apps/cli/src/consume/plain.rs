@@ -12,9 +12,10 @@ use crate::error::{About as _, CliError};
 pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     let mut printer = Printer::new(&mut args)?;
     let client = args.connect.client().await?;
-    report_missing_quorum(&client, &args.topic);
+    report_missing_quorum(&client, &args.topic.name);
+    args.topic.resolve(&client.admin()).await?;
     let from = args.start().unwrap_or(Start::Position(Position::Start));
-    let mut builder = client.reader().topic(args.topic.as_str()).from(match from {
+    let mut builder = client.reader().topic(args.topic.name.as_str()).from(match from {
         Start::Position(position) => position,
         Start::Last(_) => Position::End,
     });
@@ -28,7 +29,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     }
     let mut reader = with_offset_hint(builder.build().await, &client, &args).await?;
     if let Start::Last(count) = from {
-        go_back(&client, &mut reader, count).await.about(&args.topic)?;
+        go_back(&client, &mut reader, count).await.about(&args.topic.name)?;
     }
     let printing = async {
         match args.latest_by_key {
@@ -47,7 +48,7 @@ async fn with_offset_hint<T>(result: Result<T, ReadError>, client: &Client, args
         Err(ReadError::OutOfRange { offset, .. }) => offset_hint(offset, client, args).await,
         _ => None,
     };
-    result.about(&args.topic).map_err(|error| error.hinting(hint))
+    result.about(&args.topic.name).map_err(|error| error.hinting(hint))
 }
 
 /// Explains a missing offset if the user has applied it to several partitions.
@@ -55,7 +56,7 @@ async fn offset_hint(missing: Offset, client: &Client, args: &ConsumeArgs) -> Op
     if args.partition.is_some() || args.start() != Some(Start::Position(Position::Offset(missing))) {
         return None;
     }
-    let described = client.admin().describe_topic(args.topic.as_str()).await.ok()?;
+    let described = client.admin().describe_topic(args.topic.name.as_str()).await.ok()?;
     let partitions = described.topic.partitions.len();
     if partitions == 1 {
         return None;

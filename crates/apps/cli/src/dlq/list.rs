@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 
 use highwater_client::{Admin, DeadFilter, DeadMessage, RequestError};
-use highwater_service::queues::OWN_KIND;
+use highwater_service::queues::is_declared_kind;
 use highwater_types::TopicName;
 
 use super::DeadMessages;
@@ -60,7 +60,7 @@ pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: Out
     if queues.is_empty() {
         return write_stdout(NONE);
     }
-    let rows = queues.iter().map(|queue| (&queue.name, &queue.topic, &queue.kind, queue.dead, queue.workers));
+    let rows = queues.iter().map(|queue| (&queue.name, queue.shown_topic(), &queue.kind, queue.dead, queue.workers));
     let table = Table::new(["QUEUE", "TOPIC", "KIND", "DEAD", "WORKERS"]).keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows);
     write_stdout(&table.render(Page::stdout()))?;
     remark("'highwater dlq list QUEUE' lists the messages");
@@ -69,7 +69,7 @@ pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: Out
 
 /// Counts the dead letters of a queue that wait in its dead-letter queues, which other queues may share.
 async fn count_moved(admin: &Admin, queue: &QueueRow) -> Result<u64, RequestError> {
-    if queue.kind.as_deref().is_none_or(|kind| kind == OWN_KIND) {
+    if !queue.kind.as_deref().is_some_and(is_declared_kind) {
         return Ok(0);
     }
     let setup = admin.describe_queue_setup(&queue.topic, &queue.group).await?;

@@ -18,6 +18,9 @@ row! {
         pub(crate) kind: Option<String> = listing.kind,
         vhost: Option<String> = listing.vhost,
         pub(crate) topic: String = listing.topic,
+        /// The key of the Redis stream that the topic stores.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stream: Option<String> = listing.stream,
         pub(crate) group: String = listing.group,
         /// The messages that wait and are not delayed.
         due: Option<u64> = counts.as_ref().map(|it| it.due),
@@ -32,6 +35,11 @@ row! {
 }
 
 impl QueueRow {
+    /// Returns the name by which the clients of its topic know that, which for a stream is its key.
+    pub(crate) fn shown_topic(&self) -> &String {
+        self.stream.as_ref().unwrap_or(&self.topic)
+    }
+
     /// The messages of a dead-letter queue are counted as dead, so the table does not repeat them, like the console.
     fn waiting(&self) -> Option<u64> {
         if self.state.as_deref() == Some("dead-letters") { Some(0) } else { self.due }
@@ -59,7 +67,18 @@ impl Report for Vec<QueueRow> {
         ]);
         let rows = self.iter().map(|it| {
             let age = it.oldest_age_ms.map(rounded_duration);
-            (&it.name, &it.topic, &it.kind, it.waiting(), it.delayed, it.leased, it.dead, it.workers, age, &it.state)
+            (
+                &it.name,
+                it.shown_topic(),
+                &it.kind,
+                it.waiting(),
+                it.delayed,
+                it.leased,
+                it.dead,
+                it.workers,
+                age,
+                &it.state,
+            )
         });
         let all = table.keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows).render(page);
         let stuck: Vec<_> = self.iter().filter_map(|it| Some((&it.name, it.attention.as_ref()?))).collect();
@@ -84,6 +103,7 @@ mod tests {
             kind: Some("amqp".into()),
             vhost: None,
             topic: "parked".into(),
+            stream: None,
             group: "amqp".into(),
             due: Some(4),
             delayed: Some(0),

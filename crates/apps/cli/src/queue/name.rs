@@ -5,13 +5,14 @@ use std::fmt;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use highwater_client::{Admin, QueueListing};
-use highwater_service::queues::OWN_KIND;
+use highwater_service::queues::is_declared_kind;
 use highwater_types::{ErrorCode, TopicName};
 use serde_json::{Value, json};
 
 use crate::error::{CliError, consumer_group_hint};
 use crate::names_in_cluster;
 use crate::nearest::nearest;
+use crate::topic_arg::TopicArg;
 
 /// A queue as the user names it.
 #[derive(Clone, Debug, Args)]
@@ -40,7 +41,8 @@ impl QueueArg {
     /// Asks the cluster, unless the group is given.
     pub(crate) async fn resolve(&self, admin: &Admin) -> Result<QueueName, CliError> {
         if let Some(group) = &self.group {
-            return Ok(QueueName::new(TopicName::new(&self.topic)?, group.clone()));
+            let topic = self.topic.parse::<TopicArg>()?.resolve(admin).await?;
+            return Ok(QueueName::new(topic, group.clone()));
         }
         match admin.lookup_queue(&self.topic, self.vhost.as_deref()).await {
             Ok(found) => QueueName::of(found),
@@ -72,7 +74,8 @@ impl QueueName {
     }
 
     pub(crate) fn of(listing: QueueListing) -> Result<Self, CliError> {
-        let declared = listing.name.filter(|_| listing.kind.as_deref() != Some(OWN_KIND));
+        let is_declared = listing.kind.as_deref().is_some_and(is_declared_kind);
+        let declared = if is_declared { listing.name } else { None };
         Ok(Self { topic: TopicName::new(&listing.topic)?, group: listing.group, declared })
     }
 

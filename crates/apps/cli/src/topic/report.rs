@@ -14,6 +14,9 @@ use crate::text::{count, exact_duration, is_unlimited, list, size};
 row! {
     pub(super) struct TopicRow(topic: &Topic) {
         topic: String = topic.name.clone(),
+        /// The key of the Redis stream that it stores.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stream: Option<String> = topic.stream.clone(),
         partitions: usize = topic.partitions.len(),
         replicas: u32 = topic.replicas,
         records: u64 = record_count(topic),
@@ -37,7 +40,8 @@ pub(crate) fn record_count(topic: &Topic) -> u64 {
 impl Report for Vec<TopicRow> {
     fn table(&self, page: Page) -> String {
         let rows = self.iter().map(|row| {
-            (&row.topic, row.partitions, row.replicas, row.records, size(row.size_bytes), row.disk_bytes.map(size))
+            let name = row.stream.as_ref().unwrap_or(&row.topic);
+            (name, row.partitions, row.replicas, row.records, size(row.size_bytes), row.disk_bytes.map(size))
         });
         Table::new(["TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "DISK"])
             .wrap(["TOPIC"])

@@ -6,7 +6,6 @@ use std::time::Duration;
 use clap::Args;
 use highwater_client::{Admin, NewWebhook, QueueStart, SavedWebhook};
 use highwater_notation::shown::shell_word;
-use highwater_types::TopicName;
 
 use super::report::{QueueRow, WebhookRow};
 use super::secrets;
@@ -15,6 +14,7 @@ use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, Page, Report, row};
 use crate::queue::STARTS;
 use crate::text::{count, parse_duration};
+use crate::topic_arg::TopicArg;
 
 /// Arguments of `webhook create`.
 #[derive(Debug, Args)]
@@ -25,7 +25,7 @@ pub(crate) struct CreateArgs {
     name: String,
     /// The topic of its messages
     #[arg(long)]
-    topic: TopicName,
+    topic: TopicArg,
     /// The URL that receives each message by POST
     #[arg(long)]
     url: String,
@@ -62,7 +62,8 @@ pub(crate) struct CreateArgs {
 
 impl CreateArgs {
     fn webhook(&self) -> Result<NewWebhook, CliError> {
-        let mut new = NewWebhook::new(&self.name, self.topic.as_str(), &self.url).start(self.from.unwrap_or_default());
+        let mut new =
+            NewWebhook::new(&self.name, self.topic.name.as_str(), &self.url).start(self.from.unwrap_or_default());
         new = self.group.iter().fold(new, NewWebhook::group);
         new = self.timeout.into_iter().fold(new, NewWebhook::timeout);
         new = self.parallel.into_iter().fold(new, NewWebhook::parallel);
@@ -79,8 +80,9 @@ impl CreateArgs {
 /// Creates or replaces the webhook, and prints it.
 pub(super) async fn run(admin: &Admin, args: CreateArgs) -> Result<(), CliError> {
     let new = args.webhook()?;
+    let topic = args.topic.resolve(admin).await?;
     let saved = if args.replace { admin.set_webhook(new).await } else { admin.create_webhook(new).await };
-    let saved = saved.about(&args.topic)?;
+    let saved = saved.about(&topic)?;
     if !saved.is_group_new && args.from.is_some() {
         remark("the queue group already existed and keeps its position; --from is only for new groups");
     }

@@ -16,7 +16,7 @@ fn a_wrong_command_line_is_refused_by_name() {
     refused(&alone(&["produce", "t", "--acks", "most"]), 2, &["most", "none", "leader", "quorum"]);
     refused(&alone(&["produce", "t", "-k", "a", "-K", ":"]), 2, &["cannot be used with"]);
     refused(&alone(&["produce", "t", "-H", "no-value"]), 2, &["no-value", "NAME=VALUE"]);
-    refused(&alone(&["produce", "a/b"]), 2, &["a/b", "topic name"]);
+    refused(&alone(&["topic", "create", "a/b"]), 2, &["a/b", "topic name"]);
     refused(&alone(&["consume", "t", "--offset", "middle"]), 2, &["middle", "'start'", "'end'", "@"]);
     refused(&alone(&["consume", "t", "--offset", "@noon"]), 2, &["@noon", "RFC 3339"]);
     refused(&alone(&["consume", "t", "-f", "%q"]), 2, &["%q", "%s"]);
@@ -83,6 +83,7 @@ fn health_is_that_of_one_node_now() {
 fn what_is_not_there_has_an_exit_code_of_its_own() {
     let fixture = Fixture::new();
     refused(&fixture.run(&["consume", "absent", "--exit-at-end"]), 3, &["absent", "topic create absent"]);
+    refused(&fixture.run(&["produce", "a/b"]), 2, &["a/b", "topic name"]);
     refused(&fixture.run(&["topic", "describe", "absent"]), 3, &["absent"]);
     refused(&fixture.run(&["topic", "delete", "absent", "--yes"]), 3, &["absent"]);
     refused(&fixture.run_with(&["produce", "absent"], b"x\n"), 3, &["absent", "topic create absent"]);

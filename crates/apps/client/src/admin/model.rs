@@ -101,6 +101,8 @@ pub struct Topic {
     pub replicas: u32,
     /// The partitions, ordered by number.
     pub partitions: Vec<Partition>,
+    /// The key of the Redis stream that it stores, if any.
+    pub stream: Option<String>,
 }
 
 /// One partition of a topic.
@@ -243,7 +245,7 @@ pub struct PartitionOffset {
 }
 
 wire_structs! {
-    Topic => Topic { name, id, replicas, partitions }
+    Topic => Topic { name, id, replicas, partitions, stream }
     Partition => Partition {
         partition, leader, leader_epoch, replicas, log_start, high_watermark, size_bytes, disk_bytes, replica_status,
         preferred_leader, target, gaps, records, open_transaction, remote,

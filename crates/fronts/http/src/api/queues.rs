@@ -69,10 +69,13 @@ pub(super) struct QueueState {
     group: String,
     /// The name by which its clients know it.
     name: String,
-    /// `amqp`, `sqs` or `highwater`.
+    /// `amqp`, `sqs`, `redis` or `highwater`.
     kind: String,
     /// The virtual host of an AMQP queue.
     vhost: Option<String>,
+    /// The key of the Redis stream that the topic stores. Absent for other topics.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stream: Option<String>,
     /// The messages that wait for a worker or a retry.
     due: u64,
     /// Those that are not due yet.
@@ -92,11 +95,29 @@ pub(super) struct QueueState {
 }
 
 impl QueueState {
-    pub(super) fn of(v1::QueueListing { topic, group, name, kind, vhost, counts, .. }: v1::QueueListing) -> Self {
+    pub(super) fn of(
+        v1::QueueListing { topic, group, name, kind, vhost, stream, counts, .. }: v1::QueueListing,
+    ) -> Self {
         let v1::QueueOverview { due, delayed, leased, dead, workers, state, oldest_age_ms, attention } =
             counts.unwrap_or_default();
-        let [vhost, attention] = [vhost, attention].map(|text| Some(text).filter(|text| !text.is_empty()));
-        Self { topic, group, name, kind, vhost, due, delayed, leased, dead, workers, state, oldest_age_ms, attention }
+        let [vhost, stream, attention] =
+            [vhost, stream, attention].map(|text| Some(text).filter(|text| !text.is_empty()));
+        Self {
+            topic,
+            group,
+            name,
+            kind,
+            vhost,
+            stream,
+            due,
+            delayed,
+            leased,
+            dead,
+            workers,
+            state,
+            oldest_age_ms,
+            attention,
+        }
     }
 }
 

@@ -91,6 +91,11 @@ impl Visit {
         self.queue(topic, group).map_or(group, |counts| &counts.listing.name)
     }
 
+    /// Returns the name by which the clients of a topic know it, which for a stream is its key.
+    pub(super) fn topic_name<'a>(&'a self, topic: &'a str) -> &'a str {
+        self.summary.streams.get(topic).map_or(topic, String::as_str)
+    }
+
     pub(super) fn queue(&self, topic: &str, group: &str) -> Option<&QueueSummary> {
         TopicName::new(topic).ok().and_then(|topic| self.summary.queues.get(&(topic, group.to_owned())))
     }

@@ -33,7 +33,7 @@ pub struct QueueListing {
     pub group: String,
     /// The name by which its clients know it; `None` if the node is too old to tell.
     pub name: Option<String>,
-    /// `amqp`, `sqs` or `highwater`.
+    /// `amqp`, `sqs`, `redis` or `highwater`.
     pub kind: Option<String>,
     /// The virtual host of an AMQP queue.
     pub vhost: Option<String>,
@@ -41,6 +41,8 @@ pub struct QueueListing {
     pub ttl: Option<Duration>,
     /// Its counts, if they were requested and a leader has answered.
     pub counts: Option<QueueCounts>,
+    /// The key of the Redis stream that its topic stores, if any.
+    pub stream: Option<String>,
 }
 
 /// A queue group with its settings and counts.
@@ -237,7 +239,7 @@ impl QueueDescription {
 }
 
 wire_structs! {
-    QueueListing => QueueListing { topic, group, name, kind, vhost, ttl = ttl_ms, counts }
+    QueueListing => QueueListing { topic, group, name, kind, vhost, ttl = ttl_ms, counts, stream }
     DescribeQueueResponse => QueueDescription { topic, group, settings, partitions, workers }
     QueuePartition => QueuePartition {
         partition, waiting, ready, blocked, delayed, resting, unseen, leased, dead, acked, dropped, trimmed, workers,

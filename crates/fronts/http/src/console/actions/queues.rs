@@ -1,7 +1,7 @@
 //! Creates, configures, pauses, purges and deletes queue groups, and runs or cancels single messages.
 
 use highwater_proto::v1;
-use highwater_service::queues::OWN_KIND;
+use highwater_service::queues::is_declared_kind;
 use maud::html;
 use serde::Deserialize;
 
@@ -167,11 +167,11 @@ impl Action for DeleteQueue {
             p.notice.bad {
                 "The queue " b { (queue.name) } " is deleted permanently, with its settings, "
                 (counted(open, "open message")) " and " (counted(dead, "dead letter"))
-                @if queue.kind == OWN_KIND { ". The messages stay in " b { (self.topic) } "." } @else {
+                @if !is_declared_kind(&queue.kind) { ". The messages stay in " b { (self.topic) } "." } @else {
                     ". So are its bindings and its topic " b { (self.topic) } ", unless that topic existed before the queue."
                 }
             }
-            @if let Some(workers) = counts.workers.filter(|workers| *workers > 0 && queue.kind == OWN_KIND) {
+            @if let Some(workers) = counts.workers.filter(|workers| *workers > 0 && !is_declared_kind(&queue.kind)) {
                 p.notice.warn {
                     "It has " (counted(workers.into(), "worker")) ". Stop the workers first: a worker creates its queue again, \
                     which then delivers all messages of the topic."

@@ -53,8 +53,8 @@ fn policies(queue: &v1::NamedQueue) -> Markup {
 }
 
 /// Shows where the messages of a queue are.
-fn home(queue: &v1::NamedQueue) -> Markup {
-    html! { @if let Some(topic) = &queue.topic { (Topic::link(topic)) } @else { span.muted { "memory of node " (queue.node()) } } }
+fn home(visit: &Visit, queue: &v1::NamedQueue) -> Markup {
+    html! { @if let Some(topic) = &queue.topic { (Topic::link(visit, topic)) } @else { span.muted { "memory of node " (queue.node()) } } }
 }
 
 #[derive(Deserialize)]
@@ -96,7 +96,7 @@ impl Page for NamedQueues {
                 td.number { (or_dash(queue.counts.map(|counts| number(counts.ready)))) }
                 td.number { (or_dash(queue.counts.map(|counts| number(counts.unacked)))) }
                 td.number { (or_dash(queue.counts.map(|counts| counts.consumers))) }
-                td { (home(queue)) }
+                td { (home(visit, queue)) }
                 td { (features(&flags, &queue.arguments)) (policies(queue)) }
             }
         });

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use highwater_proto::v1;
-use highwater_service::queues::OWN_KIND;
+use highwater_service::queues::is_declared_kind;
 use highwater_service::summary::QueueSummary;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
@@ -46,7 +46,7 @@ impl Page for DeadQueues {
                 ("Dead letters", Some(|counts| counts.dead_letters())),
                 ("Workers", Some(|counts| counts.workers().unwrap_or(0).into())),
             ],
-            text: |it| format!("{} {}", it.listing.name, it.listing.topic),
+            text: |it| format!("{} {} {}", it.listing.name, it.listing.topic, it.listing.stream),
             when_empty: html! { "There are no dead letters. A message ends up here when it fails too often, is rejected or expires." },
         };
         let mut queues: Vec<_> = visit.summary.queues.values().filter(|counts| counts.dead_letters() > 0).collect();
@@ -54,7 +54,7 @@ impl Page for DeadQueues {
         let rows = list.show(visit, queues, |it| {
             html! {
                 td { a href=(DeadLetters::address(&it.listing.topic, &it.listing.group)) { (it.listing.name) } (Queue::badges(it)) }
-                td { (Topic::link(&it.listing.topic)) }
+                td { (Topic::link(visit, &it.listing.topic)) }
                 td.number { (number(it.dead_letters())) }
                 td.number { (or_dash(it.workers())) }
             }
@@ -84,7 +84,7 @@ impl Page for DeadLetters {
         let body = html! {
             p {
                 "Of the queue " a href=(Queue::address(topic, group)) { (visit.queue_name(topic, group)) }
-                @if visit.queue(topic, group).is_none_or(|queue| queue.listing.kind == OWN_KIND) { " on " (Topic::link(topic)) }
+                @if visit.queue(topic, group).is_none_or(|queue| !is_declared_kind(&queue.listing.kind)) { " on " (Topic::link(visit, topic)) }
                 @if !reasons.pattern.is_empty() { ", with the reason " b { (reasons.pattern) } }
                 @if !reasons.expired.is_empty() { ", only those that expired" } "."
             }

@@ -67,7 +67,7 @@ impl Find {
             @if !found.longer_topics.is_empty() {
                 p.notice.warn {
                     "Only the newest " (counted(look_back, "record")) " of each partition were searched in "
-                    @for (place, topic) in found.longer_topics.iter().take(NAMED_MAX).enumerate() { @if place > 0 { ", " } (Topic::link(topic)) }
+                    @for (place, topic) in found.longer_topics.iter().take(NAMED_MAX).enumerate() { @if place > 0 { ", " } (Topic::link(visit, topic)) }
                     @if found.longer_topics.len() > NAMED_MAX { " and others" } "."
                 }
             }
@@ -89,7 +89,7 @@ fn shown(visit: &Visit, message: &v1::LocatedMessage) -> Markup {
     let record = message.record.clone().unwrap_or_default();
     let place = Place { topic: &message.topic, partition: message.partition, offset: record.offset };
     html! {
-        h2 { (Topic::link(place.topic)) ", " @if message.is_freed { (place.partition) " / " (place.offset) } @else { (Message::link(place)) } }
+        h2 { (Topic::link(visit, place.topic)) ", " @if message.is_freed { (place.partition) " / " (place.offset) } @else { (Message::link(place)) } }
         @if message.is_freed { p.muted { "The topic no longer has the record." } }
         @else { p.muted.small { (time(record.timestamp_ms())) } (records::content(place, &record)) }
         @if !message.groups.is_empty() { (queue_table(visit, place, message.groups.clone())) }

@@ -57,7 +57,7 @@ impl Page for Groups {
                 td.number { (number(counts.lag())) }
                 td.number { (counts.members) }
                 td {
-                    @for topic in counts.lag_records.keys().take(TOPICS_MAX) { (Topic::link(topic)) " " }
+                    @for topic in counts.lag_records.keys().take(TOPICS_MAX) { (Topic::link(visit, topic)) " " }
                     @if counts.lag_records.len() > TOPICS_MAX { "and " (counts.lag_records.len() - TOPICS_MAX) " more" }
                 }
                 td.whole { (Forecast::of(&lag, counts.lag()).short()) }
@@ -128,7 +128,7 @@ fn partitions(visit: &Visit, group: &v1::GroupDescription) -> Markup {
     let rows = html! {
         @for offset in shown {
             tr {
-                td { (Topic::link(&offset.topic)) " / " (offset.partition) }
+                td { (Topic::link(visit, &offset.topic)) " / " (offset.partition) }
                 td.number { (or_dash(offset.lag_records.map(number))) }
                 td.number { (age(offset.lag_ms)) }
                 td.number { (or_dash(offset.offset)) }

@@ -46,7 +46,7 @@ impl Page for Message {
         let command = Command::new("message where", &[topic]).number("partition", Some(*partition));
         let body = html! {
             p {
-                "In " (Topic::link(topic)) ", with the time " (time(record.timestamp_ms()))
+                "In " (Topic::link(visit, topic)) ", with the time " (time(record.timestamp_ms()))
                 @if record.key.is_some() { " and the key " (records::key(&record)) } ". "
                 a href=(Messages::address(topic)) { "All messages" }
             }

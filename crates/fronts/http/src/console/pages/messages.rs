@@ -77,7 +77,7 @@ impl Page for Messages {
             }
             (results)
         };
-        Ok(View::new(format!("Messages of {}", search.topic), body))
+        Ok(View::new(format!("Messages of {}", visit.topic_name(&search.topic)), body))
     }
 }
 

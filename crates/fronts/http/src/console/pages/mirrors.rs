@@ -24,17 +24,17 @@ impl Page for Mirrors {
             html! { "There are no mirrors. Create one with " code { "highwater mirror create NAME --from HOST:PORT" } };
         let body = html! {
             @if mirrors.is_empty() { (empty(none)) }
-            @for mirror in &mirrors { (shown(mirror)) }
+            @for mirror in &mirrors { (shown(visit, mirror)) }
         };
         Ok(View::new("Mirrors", body))
     }
 }
 
-fn shown(mirror: &v1::Mirror) -> Markup {
+fn shown(visit: &Visit, mirror: &v1::Mirror) -> Markup {
     let rows = html! {
         @for topic in &mirror.topics {
             tr {
-                td { (Topic::link(&topic.name)) }
+                td { (Topic::link(visit, &topic.name)) }
                 td { (topic.state) }
                 td.number { (or_dash(topic.lag_records.map(number))) }
                 td.number { (or_dash(topic.lag_ms.map(rounded_duration))) }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use highwater_notation::text::size;
 use highwater_proto::v1::QueueRole;
-use highwater_service::queues::OWN_KIND;
+use highwater_service::queues::is_declared_kind;
 use highwater_service::summary::{GroupSummary, QueueSummary, Summary};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -98,7 +98,9 @@ fn charts(visit: &Visit) -> Markup {
 
 /// Returns the name of a queue, with its topic unless the name tells that.
 fn title(queue: &QueueSummary) -> Markup {
-    html! { (queue.listing.name) @if queue.listing.kind == OWN_KIND { " on " (queue.listing.topic) } }
+    let listing = &queue.listing;
+    let topic = if listing.stream.is_empty() { &listing.topic } else { &listing.stream };
+    html! { (listing.name) @if !is_declared_kind(&listing.kind) { " on " (topic) } }
 }
 
 fn stuck(summary: &Summary) -> Vec<Markup> {

@@ -5,7 +5,7 @@ mod setup;
 use std::cmp::Reverse;
 
 use highwater_proto::v1::{self, MessageState, QueueRole};
-use highwater_service::queues::{AMQP_KIND, OWN_KIND, SQS_KIND};
+use highwater_service::queues::{AMQP_KIND, OWN_KIND, REDIS_KIND, SQS_KIND};
 use highwater_service::summary::QueueSummary;
 use highwater_service::topics::check_name;
 use highwater_types::{Operation, ResourceKind};
@@ -59,7 +59,6 @@ impl Page for Queue {
         let described = visit.client.describe_queue(request).await?;
         let (counts, settings, partitions) =
             (QueueCounts::of(&described), described.settings.unwrap_or_default(), &described.partitions);
-        let is_stream = setup.queue.kind == OWN_KIND && partitions.len() == 1 && is_stream(visit, topic).await;
         // Dead letters have a page of their own.
         let has_rows = setup.role != QueueRole::DeadLetters;
         let (oldest, delayed) = match has_rows && visit.offers(Operation::Read, ResourceKind::Topic, topic) {
@@ -70,7 +69,7 @@ impl Page for Queue {
         let body = html! {
             #attention data-live { (setup.attention()) }
             p {
-                (setup.kind()) (Topic::link(topic)) ". " (rules(&settings, &setup.queue.kind, is_stream)) " " (setup.dead_letter_target())
+                (setup.kind()) (Topic::link(visit, topic)) ". " (rules(&settings, &setup.queue.kind)) " " (setup.dead_letter_target())
             }
             .row {
                 a.button href="#settings" { "Settings" }
@@ -315,13 +314,8 @@ fn waiting_and_dead(it: &v1::QueuePartition, role: QueueRole) -> ([u64; 3], u64)
     }
 }
 
-async fn is_stream(visit: &Visit, topic: &str) -> bool {
-    let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: topic.to_owned() }).await;
-    described.is_ok_and(|topic| topic.config.iter().any(|it| it.name == "stream.name" && !it.value.is_empty()))
-}
-
 /// Says when a lease ends and when a message is dead.
-fn rules(settings: &v1::QueueSettings, kind: &str, is_stream: bool) -> Markup {
+fn rules(settings: &v1::QueueSettings, kind: &str) -> Markup {
     let attempts = counted(settings.attempts_max().into(), "failed attempt");
     html! {
         @match kind {
@@ -330,7 +324,7 @@ fn rules(settings: &v1::QueueSettings, kind: &str, is_stream: bool) -> Markup {
                 (attempts) " only with x-delivery-limit, or once max-attempts or backoff has been set."
             }
             SQS_KIND => { "The visibility timeout is " (age(settings.lease_ms)) ". Only a redrive policy limits the receives." }
-            _ if is_stream => {
+            REDIS_KIND => {
                 "A consumer of the stream keeps an entry until it is acked or claimed. If the group was created as that of a "
                 "stream, claims count towards the limit of " (attempts) " only once max-attempts has been set. Other workers "
                 "have leases of " (age(settings.lease_ms)) "."

@@ -43,7 +43,7 @@ impl Page for Queues {
                 ("Drained in", None),
                 ("Topic", None),
             ],
-            text: |(topic, it, _)| format!("{} {topic} {}", it.listing.name, it.listing.vhost),
+            text: |(topic, it, _)| format!("{} {topic} {} {}", it.listing.name, it.listing.vhost, it.listing.stream),
             when_empty: html! { "There are no queues yet. A queue shares the messages of a topic among workers." },
         };
         let history = &visit.client.context.history;
@@ -64,7 +64,7 @@ impl Page for Queues {
                 td.number { (DeadLetters::link(topic.as_str(), group, counts.dead_letters())) }
                 td.number { (rate_text(*rate)) }
                 td.whole { (or_dash(forecast.map(Forecast::short))) }
-                td { @if topic.as_str() == counts.listing.name.as_str() { "–" } @else { (Topic::link(topic.as_str())) } }
+                td { @if topic.as_str() == counts.listing.name.as_str() { "–" } @else { (Topic::link(visit, topic.as_str())) } }
             }
         });
         let body = html! {

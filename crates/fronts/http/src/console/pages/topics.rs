@@ -28,21 +28,22 @@ impl Page for Topics {
     const SECTION: Section = Section::Topics;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let list = List::<(&TopicName, &TopicSummary, f32)> {
+        let list = List::<(&TopicName, &TopicSummary, f32, &str)> {
             name: "Topics",
             columns: &[
                 ("Topic", None),
-                ("Messages", Some(|(_, counts, _)| counts.records)),
-                ("Per second", Some(|(.., rate)| rounded(*rate * 10.0))),
-                ("Size", Some(|(_, counts, _)| counts.disk_bytes)),
-                ("Partitions", Some(|(_, counts, _)| counts.partitions.into())),
-                ("Replicas", Some(|(_, counts, _)| counts.replicas.into())),
+                ("Messages", Some(|(_, counts, ..)| counts.records)),
+                ("Per second", Some(|(.., rate, _)| rounded(*rate * 10.0))),
+                ("Size", Some(|(_, counts, ..)| counts.disk_bytes)),
+                ("Partitions", Some(|(_, counts, ..)| counts.partitions.into())),
+                ("Replicas", Some(|(_, counts, ..)| counts.replicas.into())),
             ],
-            text: |(name, ..)| name.to_string(),
+            text: |(name, .., shown)| format!("{shown} {name}"),
             when_empty: html! { "There are no topics yet. A topic keeps messages for any number of readers." },
         };
         let rate = |name: &TopicName| visit.client.context.history.now(&(name.clone(), Measure::Published));
-        let topics = visit.summary.topics.iter().map(|(name, counts)| (name, counts, rate(name))).collect();
+        let topics = visit.summary.topics.iter();
+        let topics = topics.map(|(name, counts)| (name, counts, rate(name), visit.topic_name(name.as_str()))).collect();
         let body = html! {
             (folded_form::<CreateTopic>(visit, "Create a topic", &[], html! {
                 label { "Name" input name="topic" required maxlength="249" autocapitalize="none"; }
@@ -50,8 +51,8 @@ impl Page for Topics {
                 label { "Replicas" input name="replicas" type="number" min="1" placeholder="default"; }
                 label { "Keep messages for" input name="retention" placeholder="7d"; }
             }))
-            (list.show(visit, topics, |(name, counts, rate)| html! {
-                td { (Topic::link(name.as_str())) @if counts.leaderless > 0 { " " span.badge.bad { "no leader" } } }
+            (list.show(visit, topics, |(name, counts, rate, _)| html! {
+                td { (Topic::link(visit, name.as_str())) @if counts.leaderless > 0 { " " span.badge.bad { "no leader" } } }
                 td.number { a href=(Messages::address(name.as_str())) { (number(counts.records)) } }
                 td.number { (rate_text(*rate)) }
                 td.number { (size(counts.disk_bytes)) }
@@ -81,6 +82,7 @@ impl Page for Topic {
         let (may, fixed) =
             (|operation| visit.offers(operation, ResourceKind::Topic, &self.topic), [("topic", name.as_str())]);
         let body = html! {
+            @if let Some(key) = visit.summary.streams.get(&name) { p { "Stores the Redis stream " code { (key) } "." } }
             .row {
                 a.button.primary href=(Messages::address(&self.topic)) { "Messages" }
                 @if may(Operation::Delete) { (form::<DeleteTopic>(visit, &fixed, html! { button { "Delete…" } })) }
@@ -123,8 +125,8 @@ impl Topic {
         address(Self::PATH, &[("topic", topic)])
     }
 
-    pub(super) fn link(topic: &str) -> Markup {
-        html! { a href=(Self::address(topic)) { (topic) } }
+    pub(super) fn link(visit: &Visit, topic: &str) -> Markup {
+        html! { a href=(Self::address(topic)) { (visit.topic_name(topic)) } }
     }
 }
 

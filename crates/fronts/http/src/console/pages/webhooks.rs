@@ -60,7 +60,7 @@ impl Page for Webhooks {
                     a href=(Webhook::address(&webhook.name)) { (webhook.name) }
                     @if *is_paused { " " span.badge.warn { "paused" } }
                 }
-                td { (Topic::link(&webhook.topic)) }
+                td { (Topic::link(visit, &webhook.topic)) }
                 td.number { (or_dash(open.map(number))) }
                 td.number { (or_dash(dead.map(|dead| dead_letters(webhook, dead)))) }
                 td.wide { code { (only_server(&webhook.url)) } }
@@ -93,7 +93,7 @@ impl Page for Webhook {
         );
         let (queue, fixed) = (described?.queue, [("name", name.as_str())]);
         let body = html! {
-            p { "Sends the messages of " (Topic::link(&webhook.topic)) " to " code { (webhook.url) } }
+            p { "Sends the messages of " (Topic::link(visit, &webhook.topic)) " to " code { (webhook.url) } }
             (settings(&webhook, queue.as_ref()))
             .row {
                 (form::<TestWebhook>(visit, &fixed, html! { button.primary { "Send a test call" } }))

@@ -190,8 +190,8 @@ impl Exchange {
             return empty("The message would reach no queue or topic that you may see.");
         }
         let rows = html! {
-            @for queue in &route.queues { tr { td { (queue_link(&queue.name)) } td { (home(queue)) } } }
-            @for topic in &route.topics { tr { td { "–" } td { (Topic::link(topic)) } } }
+            @for queue in &route.queues { tr { td { (queue_link(&queue.name)) } td { (home(visit, queue)) } } }
+            @for topic in &route.topics { tr { td { "–" } td { (Topic::link(visit, topic)) } } }
         };
         table("Route", &["Queue", "Topic"], rows)
     }
@@ -216,7 +216,7 @@ fn destination_link(visit: &Visit, it: &v1::Binding) -> Markup {
     match it.destination_kind.as_str() {
         "exchange" => Exchange::link(&it.vhost, name),
         "topic" if it.vhost == SNS_VHOST && visit.queue(name, SQS_KIND).is_some() => to_queue(name, SQS_KIND),
-        "topic" => Topic::link(name),
+        "topic" => Topic::link(visit, name),
         _ => {
             let mut queues = visit.summary.queues.values().map(|queue| &queue.listing);
             let found = queues.find(|queue| queue.kind == AMQP_KIND && queue.vhost == it.vhost && queue.name == name);

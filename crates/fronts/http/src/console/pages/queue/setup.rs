@@ -4,7 +4,7 @@ use highwater_notation::text::rounded_duration;
 use highwater_proto::v1;
 use highwater_routing::topology::SNS_VHOST;
 use highwater_service::front::Task;
-use highwater_service::queues::{AMQP_KIND, OWN_KIND, SQS_KIND};
+use highwater_service::queues::{AMQP_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde_json::{Map, Value};
@@ -60,6 +60,7 @@ impl Setup {
             @match self.queue.kind.as_str() {
                 AMQP_KIND => { "An AMQP queue in the virtual host " code { (self.queue.vhost) } ", stored in " }
                 SQS_KIND => { "An SQS queue, stored in " }
+                REDIS_KIND => { "A group of the Redis stream " }
                 _ => { "Works on " }
             }
         }
@@ -170,7 +171,7 @@ impl Setup {
         html! {
             @if visit.offers(Operation::AlterConfigs, ResourceKind::Group, &self.queue.group) {
                 @if self.rest.keeps_history { (folded_form::<ReplayQueue>(visit, "Replay finished messages", &self.fields(), replay)) }
-                @if (self.queue.kind != OWN_KIND || !self.rest.keeps_history) && visit.offers(Operation::AlterConfigs, ResourceKind::Topic, &self.queue.topic) {
+                @if (is_declared_kind(&self.queue.kind) || !self.rest.keeps_history) && visit.offers(Operation::AlterConfigs, ResourceKind::Topic, &self.queue.topic) {
                     (folded_form::<KeepHistory>(visit, "Keep a history for replay", &self.fields(), history))
                 }
             }
