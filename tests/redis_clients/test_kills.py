@@ -1,9 +1,14 @@
 """What a stream keeps when its leader is killed or stopped."""
 
+import contextlib
+import os
+import signal
+
 import pytest
 from redis import ResponseError
 
 from clients import connect, eventually, fill, take
+from transcript import Wire, shown
 
 
 @pytest.fixture(scope="module")
@@ -26,6 +31,28 @@ def test_entries_acks_deletions_and_the_last_id_survive_a_kill_of_all_nodes(clus
     with pytest.raises(ResponseError, match="equal or smaller"):
         client.xadd(key, {"a": "1"}, id="9999999999999-5")
     assert [it for it, _ in take(client, key)] == [ids[1], ids[4], ids[5]]
+
+
+def test_a_node_that_was_frozen_knows_the_keys_of_that_time(cluster, key):
+    commands = [f"XLEN {key}", f"ZREM {key} job", f"DEL {key}-other", f"KEYS {key}"]
+    wires = [Wire(cluster.address("redis", 3)) for _ in commands]
+    assert {wire.ask("PING") for wire in wires} == {"+PONG"}
+    client = connect(cluster)
+    os.kill(cluster.pid(3), signal.SIGSTOP)
+    try:
+        for name in (key, f"{key}-other"):
+            eventually(lambda name=name: client.execute_command("XADD", name, "IDMP", "me", "1", "*", "a", "1"))
+        eventually(lambda: client.zadd(key, {"job": 1}) or client.zcard(key))
+        for wire, command in zip(wires, commands, strict=True):
+            wire.send(*command.split())
+    finally:
+        os.kill(cluster.pid(3), signal.SIGCONT)
+    for wire, wanted in zip(wires, [":1", ":1", ":1", f"*['{key}']"], strict=True):
+        # The node may also have noticed that it was cut off, and closed the connection.
+        with contextlib.closing(wire), contextlib.suppress(ConnectionResetError):
+            answer = shown(wire.read())
+            assert answer in (wanted, "") or answer.startswith(("-TRYAGAIN", "-UNKNOWN"))
+    cluster.start()
 
 
 def test_an_ack_counts_after_the_leader_that_delivered_the_entry_is_killed(cluster, key):

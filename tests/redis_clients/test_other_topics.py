@@ -1,13 +1,14 @@
 """Redis's clients read and add to topics that are not streams."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pika
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from redis import ResponseError
 
-from clients import entries_of, take
+from clients import connect, entries_of, take
 from nodes import SECONDS_MAX, until
 
 
@@ -32,13 +33,33 @@ def test_a_topic_with_one_partition_goes_by_its_name(nodes, here, there, key):
     assert [it["value"] for it in records(nodes, key)] == ["tea", '{"to":"ada"}']
 
 
-def test_a_reader_by_name_is_told_of_new_partitions(nodes, here, key):
+def test_readers_by_name_are_told_of_new_partitions(nodes, here, key):
     create(nodes, here, key)
-    assert here.xread({key: "0"}) in ([], {})
-    nodes.command(f"topic alter {key} --partitions 2")
-    until("the node knows the partition", lambda: here.exists(f"highwater:{key}:1"))
-    with pytest.raises(ResponseError, match=f"has 2 partitions; read them as 'highwater:{key}:0'"):
-        here.xread({key: "0"})
+    here.xgroup_create(key, "g", "0")
+    reader = connect(nodes, client_name=key)
+    with ThreadPoolExecutor() as pool:
+        reads = [pool.submit(reader.xread, {key: "0"}, block=0), pool.submit(take, reader, key, block=0)]
+        until("both wait", lambda: [it["flags"] for it in here.client_list() if it["name"] == key] == ["b", "b"])
+        nodes.command(f"topic alter {key} --partitions 2")
+        for read in reads:
+            assert f"has 2 partitions; read them as 'highwater:{key}:0'" in str(read.exception(SECONDS_MAX))
+
+
+def test_both_keys_of_a_partition_keep_the_order_of_a_transaction(nodes, here, key):
+    create(nodes, here, key)
+    transaction = here.pipeline()
+    for name in (key, f"highwater:{key}:0", key):
+        transaction.xadd(name, {"a": "1"})
+    assert transaction.execute() == ["1-0", "1-1", "1-2"]
+
+
+def test_a_lock_may_have_the_name_of_a_topic(nodes, here, key):
+    create(nodes, here, key)
+    here.xadd(key, {"value": "kept"})
+    assert here.set(key, "mine", nx=True, ex=1_000)
+    assert (here.type(key), here.ttl(key) > 900) == ("string", True)
+    assert here.delete(key) == 1
+    assert (here.get(key), here.type(key), here.xlen(key)) == (None, "stream", 1)
 
 
 def test_kafka_gets_the_value_the_key_and_the_headers_in_its_own_partition(nodes, here, key):

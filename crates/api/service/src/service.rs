@@ -63,6 +63,8 @@ pub(crate) struct RequestState {
     pub(crate) answer_place: OnceCell<Option<BytePermit>>,
     /// Its user's turn for long lists of definitions, which it keeps for as long.
     pub(crate) list_turn: OnceCell<BytePermit>,
+    /// Set once this node is known to have all topics that existed when the request began.
+    pub(crate) topics_confirmed: OnceCell<()>,
 }
 
 /// What all requests share.
@@ -220,6 +222,7 @@ impl Service {
             has_lost_login: AtomicBool::new(false),
             answer_place: OnceCell::new(),
             list_turn: OnceCell::new(),
+            topics_confirmed: OnceCell::new(),
         });
         Self { shared, request, origin: head.origin }
     }

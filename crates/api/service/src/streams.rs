@@ -30,6 +30,7 @@ use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::{ErrorCode, Operation, TopicName};
 
 pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selection, Transfer};
+pub use highwater_metadata::queue_names::OF_PARTITION;
 pub use highwater_metadata::stream_names::{DATABASES, escape, split_database, unescape};
 
 pub(crate) use self::appender::{Appenders, Foreign};
@@ -119,7 +120,7 @@ impl Service {
         Ok(Stream { service: self.clone(), name, topic, partition })
     }
 
-    /// Returns the names of the streams that the client may see.
+    /// Returns the names of the streams that the client may see, as far as this node has learnt of them.
     pub(crate) fn stream_names(&self) -> Result<Vec<String>> {
         self.check_contact("list_streams")?;
         let topics = self.visible_topics();
@@ -137,7 +138,7 @@ impl Stream {
     /// Does the same for a deletion.
     pub fn check_deletable(&self) -> Result<()> {
         self.service.check("delete_stream", &self.access(Operation::Delete))?;
-        self.find(Kind::Entries).map(drop)
+        self.own_topics().map(drop)
     }
 
     /// Returns the share of the memory for answers that the client has.
@@ -177,6 +178,22 @@ impl Stream {
         }
     }
 
+    /// Returns the topic and the partition whose leader answers a call.
+    fn find_target(&self, kind: Kind, call: &StreamCall) -> Result<Option<(Arc<Topic>, u32)>> {
+        if call.needs_stream() { Ok(self.find(kind)?.map(|topic| (topic, 0))) } else { self.find_entries() }
+    }
+
+    /// Returns the topics that a deletion of the name removes. Beside a topic that is not its stream, that is only the one of its
+    /// lock and sorted set.
+    fn own_topics(&self) -> Result<Vec<Arc<Topic>>> {
+        let of_values = self.find(Kind::Values)?;
+        let of_entries = match self.find(Kind::Entries) {
+            Err(_) if of_values.is_some() => None,
+            found => found?,
+        };
+        Ok(of_entries.into_iter().chain(of_values).collect())
+    }
+
     fn name_for(&self, kind: Kind) -> String {
         [self.name.as_str(), if kind == Kind::Values { OF_VALUES } else { "" }].concat()
     }
@@ -200,7 +217,11 @@ impl Stream {
         names: Option<(GroupId, WorkerId)>,
         call: StreamCall,
     ) -> Result<Option<StreamReply>> {
-        let found = if call.needs_stream() { self.find(kind)?.map(|topic| (topic, 0)) } else { self.find_entries()? };
+        let mut found = self.find_target(kind, &call)?;
+        if found.is_none() {
+            self.service.confirm_topics().await?;
+            found = self.find_target(kind, &call)?;
+        }
         let Some((topic, partition)) = found else { return Ok(None) };
         if let Some((level, what)) = call.later_level() {
             self.service.require(level, what)?;

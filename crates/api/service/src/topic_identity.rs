@@ -14,6 +14,18 @@ impl Service {
         }
     }
 
+    /// Waits until this node has all topics that existed when the request began, before the lack of one counts as an answer. A
+    /// request asks the controller at most once, however many names it has.
+    pub(crate) async fn confirm_topics(&self) -> Result<()> {
+        let confirm = || async {
+            if Box::pin(self.controller.has_newest_image()).await {
+                return Ok(());
+            }
+            Err(ApiError::new(ErrorCode::LeaderUnavailable, "this node cannot confirm which topics exist; try again"))
+        };
+        Box::pin(self.request.topics_confirmed.get_or_try_init(confirm)).await.copied()
+    }
+
     /// Returns the id of a topic. Fails if the request has given an id, and the topic has another one.
     pub(crate) async fn identify_topic(&self, name: &TopicName, given_id: &str) -> Result<TopicId> {
         if given_id.is_empty() {

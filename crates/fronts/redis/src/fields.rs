@@ -93,6 +93,9 @@ fn header_of(field: &[u8]) -> Result<&str, Error> {
     match std::str::from_utf8(field) {
         Ok("header.value") => Ok("value"),
         Ok("header.key") => Ok("key"),
+        Ok(name) if name == HEADER || HIDDEN.contains(&name) => Err(Error::new(format!(
+            "ERR the field '{name}' would become a header that Highwater uses itself; rename it"
+        ))),
         Ok(name) => Ok(name),
         Err(_) => {
             Err(Error::new(format!("ERR the field '{}' becomes a header, so its name must be UTF-8", quoted(field))))
@@ -249,7 +252,13 @@ mod tests {
     #[test]
     fn fields_that_no_record_can_hold_are_refused() {
         let too_many = [&[VALUE, b""][..], &[&b"a"[..]; 2 * RECORD_HEADERS_MAX + 2]].concat();
-        let cases: [&[&[u8]]; 3] = [&[VALUE, b"1", VALUE, b"2"], &[VALUE, b"1", b"\xfe", b""], &too_many];
+        let cases: [&[&[u8]]; 5] = [
+            &[VALUE, b"{}", HEADER.as_bytes(), JSON],
+            &[VALUE, b"", ID_HEADER.as_bytes(), b"7-7"],
+            &[VALUE, b"1", VALUE, b"2"],
+            &[VALUE, b"1", b"\xfe", b""],
+            &too_many,
+        ];
         for words in cases {
             assert!(record(words).is_err());
         }

@@ -20,8 +20,18 @@ impl Client {
     /// Returns the names of the streams that the client may see.
     ///
     /// # Errors
-    /// When the node is cut off from its cluster.
+    /// When the node is cut off from its cluster, or cannot confirm that it knows all of them.
     pub async fn stream_names(&self) -> Result<Vec<String>> {
+        self.0.check_contact("list_streams")?;
+        self.0.confirm_topics().await?;
+        self.known_stream_names().await
+    }
+
+    /// Returns those of the names that this node has learnt of, so that statistics need no controller.
+    ///
+    /// # Errors
+    /// When the node is cut off from its cluster.
+    pub async fn known_stream_names(&self) -> Result<Vec<String>> {
         // All topics are visited, however few the client may see.
         self.0.matching().pause().await;
         self.0.stream_names()

@@ -35,7 +35,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 33] = [
+const FOR_EVERYBODY: [&str; 34] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -43,6 +43,7 @@ const FOR_EVERYBODY: [&str; 33] = [
     "describe_cluster",
     "has_policies",
     "has_users",
+    "known_stream_names",
     "list_bindings",
     "list_clients",
     "list_connections",
@@ -185,7 +186,7 @@ const GROUPS: [Row; 30] = rows! { id;
     find_share_state("key");
 };
 
-const TOPICS: [Row; 22] = rows! { id;
+const TOPICS: [Row; 23] = rows! { id;
     managed_host("secret-vhost") sync;
     count_named_queues(&mut []);
     nodes_with_full_disk();
@@ -197,6 +198,7 @@ const TOPICS: [Row; 22] = rows! { id;
     topic_view_by_id(id) sync;
     topic_views() sync;
     stream_names();
+    known_stream_names();
     delete_streams(|_| true);
     topic_settings(TOPIC) sync;
     configurable_topics() sync;

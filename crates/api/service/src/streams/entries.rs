@@ -176,7 +176,7 @@ impl Stream {
 
     /// Returns when there may be an entry from an id on, also if the stream does not exist yet. Cancel-safe.
     pub fn wait(&self, first: RecordId) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.service.while_allowed(async move {
+        let wait = async move {
             if self.ask("read_stream", Read, Kind::Entries, StreamCall::Wait { first }).await?.is_none() {
                 tokio::select! {
                     () = self.service.router.until(|_| !matches!(self.find_entries(), Ok(None))) => {}
@@ -184,7 +184,8 @@ impl Stream {
                 }
             }
             Ok(())
-        }))
+        };
+        Box::pin(self.service.while_allowed(self.while_readable(wait)))
     }
 
     pub fn length(&self) -> BoxFuture<'_, Result<u64>> {

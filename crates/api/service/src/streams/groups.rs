@@ -159,7 +159,7 @@ impl Group {
     /// Returns when there may be a message. Cancel-safe.
     pub fn wait(&self) -> BoxFuture<'_, Result<()>> {
         let wait = async { self.ask("receive", Read, StreamCall::WaitForMessage {}).await.map(drop) };
-        Box::pin(self.stream.service.while_allowed(wait))
+        Box::pin(self.stream.service.while_allowed(self.stream.while_readable(wait)))
     }
 
     /// Acks messages, whoever has them. Returns for each whether it was delivered and not acked before.

@@ -35,6 +35,7 @@ impl Service {
     pub(crate) async fn delete_streams(&self, is_selected: impl Fn(&str) -> bool) -> Result<()> {
         const ACTION: &str = "delete_stream";
         self.check_contact(ACTION)?;
+        self.confirm_topics().await?;
         let mut selected = Vec::new();
         for topic in self.visible_topics() {
             let Some(name) = name_of(&topic) else { continue };
@@ -142,15 +143,16 @@ impl Stream {
         const ACTION: &str = "delete_stream";
         Box::pin(async move {
             self.service.check(ACTION, &self.access(Delete))?;
-            let found = [Kind::Entries, Kind::Values].map(|kind| self.find(kind));
-            let topics: Vec<_> = found.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+            self.service.confirm_topics().await?;
+            let topics = self.own_topics()?;
             if topics.is_empty() {
                 return Ok(false);
             }
             let grant = self.service.authorize(ACTION, &[self.access(Delete)], &String::new)?;
             let delete = async {
                 // A stream without a leader can be deleted too.
-                let existed = self.exists().await.unwrap_or(true) || !matches!(self.value_kind().await, Ok(None));
+                let had_entries = !self.is_other_topic() && self.exists().await.unwrap_or(true);
+                let existed = had_entries || !matches!(self.value_kind().await, Ok(None));
                 for topic in &topics {
                     self.service.delete_stream(topic.id).await?;
                 }

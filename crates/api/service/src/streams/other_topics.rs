@@ -79,7 +79,7 @@ pub(super) fn no_stream(name: &TopicName, topic: Option<&Topic>) -> ApiError {
             format!("topic '{name}' stores a stream, which can be changed only under its own key")
         }
         Some(_) => format!(
-            "topic '{name}' is not this stream, so its entries can only be read and added; 'highwater topic' manages it"
+            "topic '{name}' is not this stream, so entries can only be read and added, under the name of the topic"
         ),
         None => format!("there is no topic '{name}' yet, and no stream can have the name of its partition"),
     };
@@ -134,16 +134,37 @@ impl Stream {
         is_meant.then(|| Arc::clone(topic))
     }
 
+    /// Returns whether the name stands for a topic that is not a stream.
+    pub fn is_other_topic(&self) -> bool {
+        self.find_other().is_some_and(|topic| topic.settings.stream_name().is_none())
+    }
+
     /// Returns the target of additions if the name stands for a topic that is not a stream.
-    ///
-    /// # Errors
-    /// When there is such a topic, and the client may not write to it.
-    pub fn other_topic(&self) -> Result<Option<OtherTopic<'_>>> {
+    pub async fn other_topic(&self) -> Result<Option<OtherTopic<'_>>> {
+        let partition = self.partition.unwrap_or(0);
+        let found = self.service.router.image().topic(&self.topic).map(|topic| topic.partition_count());
+        if found.is_none_or(|count| partition >= count) {
+            self.service.check("add_entries", &self.access(Operation::Write))?;
+            self.service.confirm_topics().await?;
+        }
         let Some(topic) = self.find_other().filter(|topic| topic.settings.stream_name().is_none()) else {
             return Ok(None);
         };
         self.service.check("add_entries", &self.access(Operation::Write))?;
         Ok(Some(OtherTopic { stream: self, replicas: topic.replicas }))
+    }
+
+    /// Runs a wait for entries. It also ends when a topic that is read under its name gets a second partition, because the reader
+    /// would otherwise never learn that it misses records.
+    pub(super) async fn while_readable(&self, wait: impl Future<Output = Result<()>>) -> Result<()> {
+        if self.partition.is_some() || !self.is_other_topic() {
+            return wait.await;
+        }
+        tokio::select! {
+            biased;
+            ended = wait => ended,
+            () = self.service.router.until(|_| self.find_entries().is_err()) => Ok(()),
+        }
     }
 }
 

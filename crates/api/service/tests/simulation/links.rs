@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use highwater_metadata::CreateTopic;
 use highwater_proto::v1;
+use highwater_service::ApiError;
 use highwater_tests::Dice;
 use highwater_types::{ErrorCode, TopicName};
 
@@ -107,7 +108,7 @@ pub fn return_from_a_freeze(world: &mut World) {
     if !world.form() {
         return;
     }
-    for (round, machine) in [1, 2, 3, 1, 2, 3].into_iter().enumerate() {
+    for (round, machine) in [1, 2, 3, 1, 2, 3, 1, 2, 3].into_iter().enumerate() {
         world.steps(3_000);
         let name = format!("meanwhile-{round}");
         let frozen = host::find(&mut world.hosts, machine).entrance().unwrap();
@@ -125,7 +126,13 @@ pub fn return_from_a_freeze(world: &mut World) {
             if round < 3 {
                 return frozen.client.describe_topic(v1::DescribeTopicRequest { name }).await.map(drop);
             }
-            frozen.client.identify_readable_topic(&name, "").await.map(drop)
+            if round < 6 {
+                return frozen.client.identify_readable_topic(&name, "").await.map(drop);
+            }
+            if frozen.client.stream_named(name)?.exists().await? {
+                return Ok(());
+            }
+            Err(ApiError::new(ErrorCode::UnknownTopic, "there is no such stream"))
         });
         host::find(&mut world.hosts, machine).release(world.now);
         assert!(world.until("the request is answered", |_| answered.is_finished()));

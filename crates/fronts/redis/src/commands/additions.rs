@@ -71,7 +71,7 @@ pub(super) async fn store(
     trim: Option<Trim>,
     creates: bool,
 ) -> Result<Option<Vec<Result<RecordId>>>> {
-    let Some(topic) = stream.other_topic()? else {
+    let Some(topic) = stream.other_topic().await? else {
         let entries = additions.into_iter().map(Addition::into_entry).collect();
         let outcomes = stream.add(entries, trim, creates).await?;
         return Ok(outcomes.map(|outcomes| outcomes.into_iter().map(id_of).collect()));

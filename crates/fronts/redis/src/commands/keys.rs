@@ -10,11 +10,23 @@ use crate::error::{Error, Result, quoted};
 use crate::reply::Reply;
 use crate::{glob, names};
 
-async fn type_of(stream: &Stream) -> Result<Option<&'static str>> {
-    if stream.exists().await? {
-        return Ok(Some("stream"));
+#[derive(Clone, Copy)]
+enum KeyType {
+    Stream,
+    Value(ValueKind),
+}
+
+/// A client's own lock or sorted set comes before a topic that merely has the same name.
+async fn type_of(stream: &Stream) -> Result<Option<KeyType>> {
+    if stream.is_other_topic()
+        && let Some(kind) = stream.value_kind().await?
+    {
+        return Ok(Some(KeyType::Value(kind)));
     }
-    Ok(stream.value_kind().await?.map(|kind| if kind == ValueKind::Lock { "string" } else { "zset" }))
+    if stream.exists().await? {
+        return Ok(Some(KeyType::Stream));
+    }
+    Ok(stream.value_kind().await?.map(KeyType::Value))
 }
 
 pub(super) async fn delete(mut call: Call<'_>) -> Result<()> {
@@ -79,8 +91,13 @@ pub(super) async fn exists(mut call: Call<'_>) -> Result<()> {
 
 pub(super) async fn kind(mut call: Call<'_>) -> Result<()> {
     let key = call.args.word()?;
-    let kind = type_of(&call.stream(key)?).await?;
-    call.reply().status(kind.unwrap_or("none"));
+    let name = match type_of(&call.stream(key)?).await? {
+        Some(KeyType::Stream) => "stream",
+        Some(KeyType::Value(ValueKind::Lock)) => "string",
+        Some(KeyType::Value(ValueKind::SortedSet)) => "zset",
+        None => "none",
+    };
+    call.reply().status(name);
     Ok(())
 }
 
@@ -146,18 +163,17 @@ enum Expiry {
 }
 
 async fn expiry_of(stream: &Stream) -> Result<Expiry> {
-    let expires_at = match stream.describe(false).await? {
-        Some((summary, _)) => summary.expires_at,
-        None => match stream.value_kind().await? {
-            Some(ValueKind::Lock) => match stream.held_lock().await? {
-                Some(lock) => lock.expires_at,
-                None => return Ok(Expiry::NoKey),
-            },
-            Some(ValueKind::SortedSet) => None,
-            None => return Ok(Expiry::NoKey),
-        },
+    let found = match type_of(stream).await? {
+        Some(KeyType::Stream) => stream.describe(false).await?.map(|(summary, _)| summary.expires_at),
+        Some(KeyType::Value(ValueKind::Lock)) => stream.held_lock().await?.map(|lock| lock.expires_at),
+        Some(KeyType::Value(ValueKind::SortedSet)) => Some(None),
+        None => None,
     };
-    Ok(expires_at.map_or(Expiry::Never, Expiry::At))
+    Ok(match found {
+        Some(Some(at)) => Expiry::At(at),
+        Some(None) => Expiry::Never,
+        None => Expiry::NoKey,
+    })
 }
 
 pub(super) async fn time_to_live(mut call: Call<'_>) -> Result<()> {

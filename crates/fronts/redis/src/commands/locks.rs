@@ -39,12 +39,14 @@ fn with_text(text: &[u8]) -> Result<(&'static str, Script)> {
 pub(super) async fn lock(mut call: Call<'_>) -> Result<()> {
     let (key, token, mut is_lock, mut ms) = (call.args.word()?, call.args.word()?, false, None);
     let unsupported = || Error::unsupported("SET is supported only with NX, EX and PX, for locks");
+    let now = call.client.clock().now().as_ms();
+    let is_valid = |ms: &i64| *ms > 0 && ms.checked_add(now).is_some();
     while let Some(word) = call.args.next() {
         match Keyword::of(word).as_str() {
             "nx" => is_lock = true,
             unit @ ("ex" | "px") if ms.is_none() => {
                 let time = call.args.integer()?.checked_mul(if unit == "ex" { 1_000 } else { 1 });
-                ms = Some(time.filter(|ms| *ms > 0).ok_or("ERR invalid expire time in 'set' command")?.unsigned_abs());
+                ms = Some(time.filter(is_valid).ok_or("ERR invalid expire time in 'set' command")?.unsigned_abs());
             }
             _ => return Err(unsupported()),
         }

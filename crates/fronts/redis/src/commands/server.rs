@@ -39,8 +39,8 @@ pub(super) fn wait(mut call: Call<'_>) -> Result<()> {
         return Err("ERR timeout is negative".into());
     }
     let confirmed = call.client.confirming_followers();
-    // Without a timeout, a client may rely on any answer being a success.
-    if timeout_ms == 0 && wanted > confirmed {
+    // Without a timeout, a client may rely on any answer being a success. In a transaction, Redis does not wait either.
+    if timeout_ms == 0 && wanted > confirmed && !call.peer.is_in_exec() {
         return Err(Error::new(format!(
             "ERR a write is confirmed by a majority of its replicas, so WAIT cannot wait for more than {confirmed} of them"
         )));

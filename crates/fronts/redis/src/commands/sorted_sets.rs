@@ -14,8 +14,9 @@ const ALL: MemberRange =
 
 /// Parses a score as a number that sorts in the same way.
 fn score(word: &[u8]) -> Option<u64> {
+    let number = std::str::from_utf8(word).ok()?.parse::<f64>().ok().filter(|score| !score.is_nan())?;
     // Adding zero turns a negative zero into the usual one.
-    let bits = (std::str::from_utf8(word).ok()?.parse::<f64>().ok().filter(|score| !score.is_nan())? + 0.0).to_bits();
+    let bits = (number + 0.0).to_bits();
     Some(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
 }
 
@@ -32,7 +33,10 @@ pub(super) async fn insert(mut call: Call<'_>) -> Result<()> {
         return Err(Error::syntax());
     }
     while let Some((number, member)) = call.args.next().zip(call.args.next()) {
-        members.push((score(number).ok_or("ERR value is not a valid float")?, call.args.shared(member)));
+        // Rust reads a number that is too large as infinity.
+        let has_overflowed = |score: u64| number_of(score).is_infinite() && number.iter().any(u8::is_ascii_digit);
+        let score = score(number).filter(|score| !has_overflowed(*score)).ok_or("ERR value is not a valid float")?;
+        members.push((score, call.args.shared(member)));
     }
     let count = call.stream(key)?.insert_members(members, keeps_scores).await.map_err(Error::or_no_memory)?;
     call.reply().integer(count);

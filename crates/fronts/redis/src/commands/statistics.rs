@@ -27,7 +27,7 @@ pub(super) async fn info(mut call: Call<'_>) -> Result<()> {
             "Stats" => vec![format!("total_connections_received:{}", call.peer.enrolment.roster.accepted())],
             "Replication" => vec!["role:master".to_owned(), "connected_slaves:0".to_owned()],
             "Cluster" => vec!["cluster_enabled:0".to_owned()],
-            _ => keyspace(&call.client.stream_names().await?),
+            _ => keyspace(&call.client.known_stream_names().await?),
         };
         let mut text = format!("# {section}\r\n");
         for field in fields {

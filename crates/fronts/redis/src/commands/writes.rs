@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use futures_util::future::join_all;
 use highwater_service::Client;
 use highwater_service::broadcast::{Kind, Publication};
-use highwater_service::streams::{IdChoice, References, Removal, Trim};
+use highwater_service::streams::{IdChoice, OF_PARTITION, References, Removal, Trim};
 use highwater_types::{ErrorCode, RecordId};
 
 use super::additions::{self, Addition};
@@ -95,7 +95,10 @@ impl Lane<'_> {
     /// Returns whether a write would get another answer if it were carried out beside this lane, instead of after it.
     fn must_precede(&self, Write(target, content): &Write<'_>) -> bool {
         match (self.target, *target) {
-            (Target::Add { key, .. }, Target::Add { key: other, .. }) => key == other && self.target != *target,
+            (Target::Add { key, .. }, Target::Add { key: other, .. }) if key == other => self.target != *target,
+            (Target::Add { key, .. }, Target::Add { key: other, .. }) => {
+                is_partition_of(key, other) || is_partition_of(other, key)
+            }
             (Target::Delete { key }, Target::Add { key: other, trim, .. }) => {
                 key == other
                     && (trim.is_some()
@@ -147,6 +150,12 @@ impl Lane<'_> {
         let answers: Vec<Result<Answer>> = answers.await.unwrap_or_else(|error: Error| vec![Err(error); places.len()]);
         places.iter().map(|(place, _)| *place).zip(answers).collect()
     }
+}
+
+/// Returns whether a key stands for a partition of the topic that another key names.
+fn is_partition_of(key: &[u8], topic: &[u8]) -> bool {
+    let number = key.strip_prefix(OF_PARTITION.as_bytes()).and_then(|rest| rest.strip_prefix(topic));
+    number.is_some_and(|number| number.starts_with(b":"))
 }
 
 /// Sorts the writes with which the commands begin into lanes. Also returns an answer for each, which is final if it is an error.
