@@ -149,3 +149,18 @@ def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
     with ThreadPoolExecutor(len(readers)) as pool:
         list(pool.map(read, readers))
     scene.check_writes()
+
+
+def test_many_readers_of_a_large_member_and_a_large_token_get_them(scene):  # noqa: F811
+    large = b"x" * 900_000
+    scene.redis(APP).zadd(SETS[0], {large: 1})
+    scene.redis(APP).set(SETS[0], large, nx=True)
+
+    def read(redis):
+        return [*redis.zrange(SETS[0], 0, -1), redis.get(SETS[0])] == [large, large]
+
+    readers = [scene.redis(APP) for _ in range(100)]
+    assert all(redis.ping() for redis in readers)
+    with ThreadPoolExecutor(len(readers)) as pool:
+        assert all(pool.map(read, readers))
+    scene.check_writes()

@@ -1,5 +1,7 @@
 //! The lock and the sorted set of a name, from any node.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_types::Operation::{Describe, Read, Write};
@@ -7,6 +9,7 @@ use highwater_types::{Operation, QuotaKind};
 
 use super::calls::{Lock, MemberRange, ValueCall, ValueKind};
 use super::{Kind, Stream, StreamCall, StreamReply};
+use crate::answer_places::Places;
 use crate::{ApiError, Result};
 
 /// The most bytes of a token, or of the members in one request or answer.
@@ -37,7 +40,7 @@ impl Stream {
 
     /// Returns the lock, unless it is free.
     pub fn held_lock(&self) -> BoxFuture<'_, Result<Option<Lock>>> {
-        Box::pin(async move { Ok(self.ask_values("read_lock", Read, ValueCall::DescribeLock {}).await?.lock) })
+        Box::pin(async move { Ok(self.read_values("read_lock", ValueCall::DescribeLock {}).await?.lock) })
     }
 
     /// Keeps the lock for so many milliseconds from now, or with `is_added` from its present end. Returns false unless it is
@@ -69,12 +72,7 @@ impl Stream {
 
     /// Returns members with their scores.
     pub fn select_members(&self, range: MemberRange) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
-        Box::pin(async move {
-            let members = self.ask_values("read_members", Read, ValueCall::Range(range)).await?.members;
-            let bytes: usize = members.iter().map(|(_, member)| member.len()).sum();
-            self.service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
-            Ok(members)
-        })
+        Box::pin(async move { Ok(self.read_values("read_members", ValueCall::Range(range)).await?.members) })
     }
 
     /// Returns the score of a member.
@@ -97,6 +95,20 @@ impl Stream {
     /// Removes and returns the members with the lowest scores.
     pub fn pop_lowest(&self, count: usize) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
         Box::pin(async move { Ok(self.ask_values("pop_members", Read, ValueCall::PopLowest { count }).await?.members) })
+    }
+
+    /// Fetches an answer that can be large, and waits until the client has the memory and the quota for it.
+    async fn read_values(&self, action: &'static str, call: ValueCall) -> Result<StreamReply> {
+        let call = pin!(self.ask_values(action, Read, call));
+        let (reply, place) = self.service.once_with_answer_place(Places::Entries, call).await?;
+        let token_bytes = reply.lock.as_ref().map_or(0, |lock| lock.token.len());
+        let bytes = token_bytes + reply.members.iter().map(|(_, member)| member_bytes(member)).sum::<usize>();
+        if bytes > 0 {
+            let _memory = self.service.reader_memory().acquire(bytes).await?;
+            drop(place);
+            self.service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
+        }
+        Ok(reply)
     }
 
     pub(super) async fn ask_values(
