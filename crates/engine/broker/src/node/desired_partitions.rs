@@ -16,9 +16,8 @@
 //! - The first node of the assignment does it at once. The others are its fallback, after a while without a leader. So
 //!   a partition that is created while one of its nodes is down serves, and one that is created in a healthy cluster
 //!   has a single candidate and no split vote.
-//! - A replica that has voted for the first one is no fallback any more, because openraft takes a vote for a bootstrap.
-//!   If the first one were lost forever between its call for votes and its election, the group would never begin;
-//!   nothing was acknowledged in it.
+//! - A replica that has voted for the first one remains its fallback, because the winner may be lost before it has sent
+//!   an entry.
 //! - A restored partition has its first members in its seed (see `restore`).
 //! - A replica that was added later bootstraps nothing: it waits for a leader, which admits it and sends it the log.
 //!

@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use highwater_storage::framed_bytes;
+use highwater_storage::{MembershipEntry, framed_bytes};
 use highwater_types::EntryId;
 
 pub(super) use self::running_core::RunningCore;
@@ -47,6 +47,8 @@ pub(super) struct Driver {
     pub(super) taken: VecDeque<Input>,
     /// The proposals that the steady state has appended, oldest first. A resumed core may decide them.
     pub(super) undecided: VecDeque<Undecided>,
+    /// The first entry of the Raft group, while it waits to be written between two cores.
+    pub(super) first_entry: Option<MembershipEntry>,
     pub(super) view: SharedView,
     pub(super) network: GroupNetwork,
     pub(super) timer: Arc<ReplicaTimer>,
@@ -91,7 +93,9 @@ impl Driver {
     async fn alternate(&mut self, mut core: RunningCore) -> Result<std::convert::Infallible, End> {
         loop {
             let mut machine = Box::pin(self.run_core(core)).await?;
-            if self.is_stored_as_viewed(&machine) {
+            if let Some(entry) = self.first_entry.take() {
+                Box::pin(self.begin_log(entry)).await?;
+            } else if self.is_stored_as_viewed(&machine) {
                 self.network.set_timed(self.view.read(|view| !view.is_leader || !view.peers.is_empty()));
                 steady::run(self, &mut machine).await?;
                 self.network.set_timed(true);
@@ -108,6 +112,15 @@ impl Driver {
         let machine = core.machine.await.map_err(|_| End::failed("its state machine has stopped"))?;
         self.store.until_released().await.map_err(End::failed)?;
         Ok(machine)
+    }
+
+    /// Writes the first entry of the Raft group, which the next core finds as it would after a restart.
+    async fn begin_log(&mut self, entry: MembershipEntry) -> Result<(), End> {
+        if self.store.log().state().last.is_some() {
+            return Ok(());
+        }
+        tracing::info!(group = self.supervisor.group(), "the first leader has sent nothing; writing the first entry");
+        self.store.write_first(entry).await.map_err(End::failed)
     }
 
     /// Returns whether the core has changed nothing between the last view and its end.

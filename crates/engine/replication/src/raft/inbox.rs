@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use highwater_storage::{LogError, Poisoned};
+use highwater_storage::{LogError, MembershipEntry, Poisoned};
 use highwater_types::EntryId;
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::oneshot;
@@ -36,6 +36,8 @@ pub(super) enum Input {
     Read(ReadReply),
     Heartbeat,
     Campaign,
+    /// Asks to write the first entry of the Raft group, if the log is still empty when the core has nothing to do.
+    Begin(MembershipEntry),
     /// Asks for the core, which is resumed if necessary.
     Core(oneshot::Sender<Core>),
     /// Runs between two applied entries.

@@ -26,7 +26,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use highwater_storage::{
-    Entry, EntryKind, Log, LogError, LogKey, NewEntry, OnDurable, ReadError, ReserveError, VoteFile, framed_bytes,
+    Entry, EntryKind, Log, LogError, LogKey, MembershipEntry, NewEntry, OnDurable, ReadError, ReserveError, VoteFile,
+    framed_bytes,
 };
 use highwater_types::batch;
 use highwater_types::{EntryId, LogIndex, NodeId, Offset, OffsetRange};
@@ -164,6 +165,15 @@ impl LogStore {
             self.sync_timer.start(delay, now);
         }
         Ok(appended.base_offset)
+    }
+
+    /// Writes the first entry of the Raft group into an empty log, and waits until the log has released it.
+    pub(super) async fn write_first(&self, (id, payload): MembershipEntry) -> io::Result<()> {
+        let entries = [NewEntry { id, kind: EntryKind::Membership, payload, expected_base_offset: None }];
+        self.await_room(&entries).await?;
+        let (on_durable, is_durable) = durable();
+        self.write(&entries, on_durable)?;
+        is_durable.await
     }
 
     /// Waits until the log has released all appends.

@@ -3,6 +3,7 @@
 //! data.
 
 mod admission;
+mod bootstrap;
 mod cluster;
 mod damage;
 mod follower_reads;

@@ -99,7 +99,7 @@ impl<'a> WithCore<'a> {
             let (view, now) = (self.driver.view.get(), self.driver.timer.now());
             self.driver.supervisor.observe(&view, self.driver.store.log());
             self.decide_earlier_proposals(&view);
-            if self.advance_parking(&view, now) {
+            if self.may_begin_log(&view) || self.advance_parking(&view, now) {
                 self.release_held();
                 self.driver.view.update(|steady| *steady = view);
                 return Ok(());
@@ -134,6 +134,7 @@ impl<'a> WithCore<'a> {
         match (input, self.hold) {
             (Input::Released(_), _) => {}
             (Input::Retire, _) => self.driver.supervisor.retire(),
+            (Input::Begin(entry), _) => self.driver.first_entry = Some(entry),
             (Input::Purge(_, reply), _) => drop(reply.send(Purged::NeedsCore)),
             (Input::Heartbeat, _) => raft.trigger().heartbeat().await?,
             (input @ (Input::Core(_) | Input::Campaign), Hold::ForParking(_)) => {
@@ -197,6 +198,14 @@ impl<'a> WithCore<'a> {
         self.hold = Hold::Nothing;
         self.held.append(&mut self.driver.taken);
         std::mem::swap(&mut self.held, &mut self.driver.taken);
+    }
+
+    /// Returns whether the core is stopped now for the first entry. Forgets that entry if a leader has sent it.
+    fn may_begin_log(&mut self, view: &View) -> bool {
+        if view.last.is_some() {
+            self.driver.first_entry = None;
+        }
+        self.driver.first_entry.is_some() && self.users == 0 && self.calls.is_empty()
     }
 
     /// Begins or ends holding inputs back. Returns whether the core can be stopped now.

@@ -15,13 +15,14 @@ use super::{Inner, Replica, ReplicaError};
 use crate::clock::Clock;
 use crate::raft::damage::DamageHandler;
 use crate::raft::driver::{Driver, RunningCore};
-use crate::raft::inbox::Inbox;
+use crate::raft::inbox::{Inbox, Input};
 use crate::raft::installed::Installed;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::PeerNetwork;
 use crate::raft::raft_group::RaftGroup;
 use crate::raft::recovery::{Recovery, Surroundings};
 use crate::raft::replica_timer::ReplicaTimer;
+use crate::raft::seed::first_entry;
 use crate::raft::state_machine::{GroupState, StateMachine};
 use crate::raft::supervisor::{Leadership, Supervisor};
 use crate::raft::types::raft_node;
@@ -95,8 +96,18 @@ impl Replica {
         }
         let (leadership_marks, leadership) = watch::channel(Leadership::default());
         let supervisor = Supervisor::new(group.clone(), leadership_marks, failure_marks);
-        let (taken, undecided) = (VecDeque::new(), VecDeque::new());
-        let driver = Driver { inbox, taken, undecided, view, network: peers, timer, recovery, supervisor, store };
+        let driver = Driver {
+            inbox,
+            taken: VecDeque::new(),
+            undecided: VecDeque::new(),
+            first_entry: None,
+            view,
+            network: peers,
+            timer,
+            recovery,
+            supervisor,
+            store,
+        };
         tasks.spawn(Box::new(driver).run(core, scope));
         let replica = Self(Arc::new(Inner {
             group,
@@ -150,7 +161,7 @@ impl Replica {
                 return Err(self.initialize_error(&reason));
             }
             self.0.network.voting().until_allowed().await;
-            self.make_room_for_own().map_err(|reason| ReplicaError::Reserve { group: self.0.group.clone(), reason })?;
+            self.make_room_for_first_entries()?;
             let voters: BTreeSet<u64> = voters.iter().copied().map(raft_node).collect();
             // openraft campaigns by itself now. An explicit election would begin a second term in the middle of the
             // first one.
@@ -158,7 +169,11 @@ impl Replica {
         })
     }
 
-    /// Returns whether the Raft group has members: it was initialized, or a leader has made contact.
+    fn make_room_for_first_entries(&self) -> Result<(), ReplicaError> {
+        self.make_room_for_own().map_err(|reason| ReplicaError::Reserve { group: self.0.group.clone(), reason })
+    }
+
+    /// Returns whether the Raft group has begun: this replica has an entry, or has voted.
     ///
     /// # Errors
     /// When the replica has stopped.
@@ -179,8 +194,9 @@ impl Replica {
     /// When the replica has stopped, or the disk has no space for the first entries.
     pub fn initialize_at_open<'a>(&'a self, first_voters: &'a [NodeId]) -> BoxFuture<'a, Result<(), ReplicaError>> {
         Box::pin(async move {
-            let begins = !first_voters.is_empty() && !self.is_recovering() && !self.is_initialized().await?;
-            if begins && let Err(error) = self.initialize(first_voters).await {
+            if !first_voters.is_empty()
+                && let Err(error) = self.initialize_if_new(first_voters).await
+            {
                 self.shutdown().await;
                 return Err(error);
             }
@@ -194,14 +210,29 @@ impl Replica {
     /// When the replica has stopped, or the disk has no space for the first entries.
     pub fn initialize_if_new<'a>(&'a self, voters: &'a [NodeId]) -> BoxFuture<'a, Result<(), ReplicaError>> {
         Box::pin(async move {
-            if self.is_recovering() || self.is_initialized().await? {
+            if self.is_recovering() {
                 return Ok(());
             }
-            match self.initialize(voters).await {
-                // A leader made contact in the meantime, so the group has members.
-                Err(_) if self.is_initialized().await? => Ok(()),
-                begun => begun,
+            if !self.is_initialized().await? {
+                let begun = self.initialize(voters).await;
+                // It also fails if another replica has made contact in the meantime.
+                if begun.is_ok() || !self.is_initialized().await? {
+                    return begun;
+                }
             }
+            self.initialize_after_vote(voters)
         })
+    }
+
+    /// Gives the first entry to a replica that has voted, but has none. The winner may be lost before it sends one, and
+    /// a replica that knows no members never campaigns. openraft refuses to initialize a replica that has voted.
+    fn initialize_after_vote(&self, voters: &[NodeId]) -> Result<(), ReplicaError> {
+        // A sole member has voted only for itself, so it has had entries, and must not begin a second history.
+        if self.log().state().last.is_some() || voters == [self.0.node] {
+            return Ok(());
+        }
+        self.make_room_for_first_entries()?;
+        self.raft_group().inbox.notify(Input::Begin(first_entry(voters)));
+        Ok(())
     }
 }

@@ -58,15 +58,21 @@ impl Cluster {
 
     /// Starts three members, and `spare` nodes that can become members.
     pub(super) async fn start_with_spare(spare: u64) -> Self {
+        let cluster = Self::without_members(3 + spare).await;
+        let voters: Vec<_> = (1..=3).map(NodeId::new).collect();
+        cluster.members[0].replica.initialize(&voters).await.unwrap();
+        cluster
+    }
+
+    /// Starts nodes whose Raft group has not begun.
+    pub(super) async fn without_members(nodes: u64) -> Self {
         let network = MemoryNetwork::new(crate::clock::Clock::system());
         let mut cluster = Self { network, members: Vec::new() };
-        for number in 1..=3 + spare {
+        for number in 1..=nodes {
             let member = member(&cluster.network, number).await;
             cluster.members.push(member);
         }
         cluster.introduce();
-        let voters: Vec<_> = (1..=3).map(NodeId::new).collect();
-        cluster.members[0].replica.initialize(&voters).await.unwrap();
         cluster
     }
 
