@@ -122,8 +122,8 @@ impl Service {
         let result =
             self.nodes().call(&leader, Traffic::Other, methods::LOOKUP_OFFSETS, request, FORWARD_TIMEOUT).await;
         match (&result, ids.as_slice()) {
-            // The answer does not say which of the partitions has another leader, so all of them are searched again.
-            (Err(error), [_, _, ..]) if is_elsewhere(error) => ids.iter().for_each(|id| self.leaders.set(*id, None)),
+            // The answer does not say which of the partitions has another leader, and the same guess would fail again.
+            (Err(error), [_, _, ..]) if is_elsewhere(error) => self.learn_leaders(ids).await,
             _ => ids.iter().for_each(|id| self.leaders.learn(*id, leader.node, &result)),
         }
         for (lookup, mut found) in lookups.into_iter().zip(result?.offsets) {
@@ -136,6 +136,15 @@ impl Service {
             lookup.found = Some(found);
         }
         Ok(())
+    }
+
+    /// Asks the replicas of those partitions that have none on this node for their leaders, and remembers them.
+    async fn learn_leaders(&self, mut partitions: Vec<TopicPartition>) {
+        partitions.retain(|id| !self.router.is_open(*id));
+        let replicas = self.cluster_description.replicas(Some(partitions.clone())).await;
+        for id in partitions {
+            self.leaders.set(id, replicas.leader(id).map(|(leader, _)| leader));
+        }
     }
 
     /// Searches for the leader of a partition without a local replica, starting with the guess that `error` names.

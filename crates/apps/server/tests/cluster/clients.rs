@@ -230,3 +230,32 @@ fn our_producer_goes_on_when_leaders_are_killed_and_every_record_is_there_once_i
         assert_eq!(count, offsets.len() as u64);
     });
 }
+
+#[test]
+fn a_node_without_a_replica_looks_up_many_offsets_while_a_preferred_replica_does_not_lead() {
+    const PARTITIONS: u32 = 12;
+    with_three(Wire::Memory, async |cluster| {
+        let topic = cluster.create_topic("orders", PARTITIONS, 2).await;
+        let asked = cluster.server(1).node().identity().node;
+        let (moved, assignment) = topic.numbered_partitions().find(|(_, it)| !it.holds(asked)).unwrap();
+        let successor = assignment.replicas[1];
+        let positions =
+            (0..PARTITIONS).map(|partition| v1::PartitionPosition { partition, position: start(), shift: 0 });
+        let lookup = v1::LookupOffsetsRequest { topic: "orders".to_owned(), positions: positions.collect() };
+        let mut reader = ReadServiceClient::new(channel(cluster, 1).await);
+        // The leadership returns after some seconds, and an answer counts only if it has come before that.
+        until("the node finds all offsets while the second replica leads", async || {
+            let leader = cluster.leader(&topic, moved.get()).await;
+            let _attempt =
+                cluster.handle(leader, &topic, moved.get()).unwrap().replica().transfer_leader(successor).await;
+            let is_moved = async || Some(cluster.leader(&topic, moved.get()).await) == cluster.number_of(successor);
+            if !is_moved().await {
+                return false;
+            }
+            let found = reader.lookup_offsets(lookup.clone()).await.unwrap().into_inner().offsets;
+            assert!(found.iter().map(|found| found.partition).eq(0..PARTITIONS), "{found:?}");
+            is_moved().await
+        })
+        .await;
+    });
+}
