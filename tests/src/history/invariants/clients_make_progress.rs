@@ -5,6 +5,8 @@ use super::*;
 
 /// The longest time without progress, in milliseconds.
 const STANDSTILL_MAX_MS: u64 = 10_000;
+/// The most remarks that a finding shows.
+const REMARKS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct ClientsMakeProgress {
@@ -19,6 +21,8 @@ struct Client {
     /// The standstills that are too long unless the machine explains them. They are judged at the end, because a stall
     /// may be recorded a moment after the progress that follows it.
     suspects: Vec<[(u64, usize); 2]>,
+    /// The positions of its remarks about failed calls, which explain a standstill.
+    remarks: Vec<usize>,
 }
 
 impl Client {
@@ -35,7 +39,8 @@ impl Invariant for ClientsMakeProgress {
         match now.step {
             Step::Seen(Kind::ProgressRequired { clients }) => {
                 for name in clients {
-                    self.clients.entry(name.clone()).or_insert(Client { last: (now.ms, now.at), suspects: Vec::new() });
+                    let client = Client { last: (now.ms, now.at), suspects: Vec::new(), remarks: Vec::new() };
+                    self.clients.entry(name.clone()).or_insert(client);
                 }
             }
             Step::Seen(Kind::Progress { client }) => {
@@ -43,6 +48,7 @@ impl Invariant for ClientsMakeProgress {
                     client.advance(now);
                 }
             }
+            Step::Seen(Kind::Note { text }) => self.note_remark(text, now.at),
             Step::Seen(Kind::MachineStalled { ms }) => self.stalls.push((now.ms.saturating_sub(*ms), now.ms)),
             Step::Seen(Kind::ProgressExcused { clients }) => clients.iter().for_each(|it| self.judge(it, now, found)),
             _ => {}
@@ -51,6 +57,16 @@ impl Invariant for ClientsMakeProgress {
 }
 
 impl ClientsMakeProgress {
+    fn note_remark(&mut self, text: &str, at: usize) {
+        let Some((author, _)) = text.split_once(" at node ") else { return };
+        for (name, client) in &mut self.clients {
+            // A client has a name for each of its partitions.
+            if name.starts_with(author) {
+                client.remarks.push(at);
+            }
+        }
+    }
+
     fn judge(&mut self, name: &str, now: &Moment<'_>, found: &mut Found<'_>) {
         let Some(mut client) = self.clients.remove(name) else { return };
         client.advance(now);
@@ -59,7 +75,9 @@ impl ClientsMakeProgress {
             let (ms, stalled) = (to - from, self.stalls.iter().map(overlap).sum::<u64>());
             if ms.saturating_sub(stalled) > STANDSTILL_MAX_MS {
                 let text = format!("{name}: no progress for {ms} ms; the machine stood still for {stalled} ms of them");
-                found.add([first, second].into_iter().filter(|place| *place != now.at), text);
+                let remarks = client.remarks.iter().copied().filter(|at| (first..second).contains(at));
+                let places = [first].into_iter().chain(remarks.take(REMARKS_MAX)).chain([second]);
+                found.add(places.filter(|place| *place != now.at), text);
             }
         }
     }
