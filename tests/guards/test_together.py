@@ -164,3 +164,26 @@ def test_many_readers_of_a_large_member_and_a_large_token_get_them(scene):  # no
     with ThreadPoolExecutor(len(readers)) as pool:
         assert all(pool.map(read, readers))
     scene.check_writes()
+
+
+def test_unread_lists_of_clients_wait_for_their_memory(scene):  # noqa: F811
+    name = "n" * 1_000
+    introduction = f"CLIENT SETNAME {name}\r\nCLIENT SETINFO LIB-NAME {name}\r\nCLIENT SETINFO LIB-VER {name}\r\n"
+
+    def ask_without_reading(links):
+        for link in links:
+            link.sendall(b"CLIENT LIST\r\n" * 5)
+        # The requests of a user take turns, so this short list comes after those.
+        assert scene.redis(APP).client_list("pubsub") == []
+
+    with scene.resident_within(MEMORY_BYTES // 2), contextlib.ExitStack() as stack:
+        links = [stack.enter_context(scene.connect("redis")) for _ in range(700)]
+        for link in links:
+            link.sendall(f"AUTH {APP} {PASSWORD}\r\n{introduction}".encode())
+        for link in links:
+            with link.makefile("rb") as answers:
+                assert answers.read(20) == b"+OK\r\n" * 4
+        assert scene.withstands("CLIENT LIST", lambda: ask_without_reading(links[:200])) is None
+    assert "has disconnected the user" not in scene.nodes.log()
+    until("the list is short again", lambda: len(scene.redis(APP).client_list()) < 100)
+    scene.check_writes()

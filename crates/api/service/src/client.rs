@@ -35,6 +35,7 @@ use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::clock::Clock;
@@ -131,6 +132,11 @@ impl Client {
     /// Returns whether the client may see the connections of a user.
     pub fn sees_connection(&self, user: Option<&str>) -> bool {
         self.0.sees_connection(user)
+    }
+
+    /// Waits for the memory of an answer, if it is large. The front keeps the permit until the answer is sent.
+    pub fn admit_answer(&self, bytes: usize) -> BoxFuture<'_, crate::Result<Option<BytePermit>>> {
+        Box::pin(async move { Ok(self.0.reader_memory().admit_bytes(self.0.holder(), bytes).await?) })
     }
 
     /// Returns the time since the node has started.

@@ -94,7 +94,15 @@ impl ReaderMemory {
         holder: Option<&Holder>,
         pieces: &[Bytes],
     ) -> Result<Option<BytePermit>, AdmissionError> {
-        let bytes: usize = pieces.iter().map(Bytes::len).sum();
+        self.admit_bytes(holder, pieces.iter().map(Bytes::len).sum()).await
+    }
+
+    /// Does the same for an answer of this size.
+    pub(crate) async fn admit_bytes(
+        &self,
+        holder: Option<&Holder>,
+        bytes: usize,
+    ) -> Result<Option<BytePermit>, AdmissionError> {
         if bytes < COPIED_BELOW_BYTES || holder.is_none() {
             return Ok(None);
         }

@@ -160,7 +160,7 @@ commands! {
     "exec", 1, Exec;
     "discard", 1, Ready client::discard;
     "select", 2, Ready client::select;
-    "client", -2, Ready client::manage;
+    "client", -2, Plain client::manage;
     "ping", -1, Ready server::ping;
     "echo", 2, Ready server::ping;
     "time", 1, Ready server::time;

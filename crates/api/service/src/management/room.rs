@@ -1,4 +1,4 @@
-//! Bounds the memory of lists of definitions, and keeps their making off the request threads.
+//! Bounds the memory of lists of definitions and connections, and keeps their making off the request threads.
 //!
 //! Invariant: of the requests of one user, only one at a time has a long list whose answer has no memory yet. No request
 //! waits for that turn while it has a place for matching. The reasons are in `docs/adr/176`.
@@ -29,8 +29,8 @@ impl ListRoom {
             return Ok(());
         }
         Err(ApiError::invalid(format!(
-            "the list takes more than the {} MiB that this node has for one answer; ask for one virtual host, delete \
-             definitions with large arguments, or raise limits.memory_bytes",
+            "the list takes more than the {} MiB that this node has for one answer; ask for a part of it, such as one \
+             virtual host, delete definitions with large arguments, or raise limits.memory_bytes",
             self.bytes_max >> 20
         )))
     }
@@ -43,6 +43,13 @@ impl ListRoom {
             list.push(item);
         }
         Ok(list)
+    }
+
+    /// Appends an item to a text.
+    pub fn push(&mut self, text: &mut String, item: &str) -> Result<()> {
+        self.take(item.len())?;
+        text.push_str(item);
+        Ok(())
     }
 
     /// Appends an array of JSON to a text, so that only one of its items is a tree at a time.

@@ -28,7 +28,7 @@ pub(super) fn checked_name(name: &[u8], what: &str) -> Result<String> {
     }
 }
 
-pub(super) fn manage(mut call: Call<'_>) -> Result<()> {
+pub(super) async fn manage(mut call: Call<'_>) -> Result<()> {
     let word = call.args.word()?;
     match Keyword::of(word).as_str() {
         name @ "id" => {
@@ -54,7 +54,7 @@ pub(super) fn manage(mut call: Call<'_>) -> Result<()> {
             call.expect(name, ..=0)?;
             other_clients::describe_own(call);
         }
-        "list" => other_clients::list(call)?,
+        "list" => other_clients::list(call).await?,
         name @ "unblock" => {
             call.expect(name, 1..=2)?;
             other_clients::unblock(call)?;

@@ -1,12 +1,12 @@
 //! The subcommands of `CLIENT` that describe the connections of this node, and unblock one.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
+use highwater_service::management::ListRoom;
 use tokio::time::Instant;
 
 use super::Call;
-use crate::args::Keyword;
+use crate::args::{Args, Keyword};
 use crate::codec::integer;
 use crate::error::{Error, Result, quoted};
 use crate::roster::{Details, Presence, Unblock};
@@ -39,44 +39,69 @@ pub(super) fn describe_own(mut call: Call<'_>) {
     call.reply().text(&line);
 }
 
-/// Returns the connections that the options of `CLIENT LIST` select.
-fn selected(call: &mut Call<'_>) -> Result<Vec<Arc<Presence>>> {
-    let roster = &call.peer.enrolment.roster;
-    if call.args.len() == 0 {
-        return Ok(roster.all());
-    }
-    if call.args.len() >= 2 && call.args.takes("id") {
-        let ids: Option<BTreeSet<i64>> = call.args.by_ref().map(integer).collect();
-        let ids = ids.ok_or("ERR Invalid client ID")?;
-        return Ok(ids.into_iter().filter_map(|id| roster.find(id.try_into().ok()?)).collect());
-    }
-    if call.args.len() != 2 || !call.args.takes("type") {
-        return Err(Error::syntax());
-    }
-    let kind = call.args.word()?;
-    let wants_subscribers = match Keyword::of(kind).as_str() {
-        "normal" => false,
-        "pubsub" => true,
-        // Nodes do not replicate over this port.
-        "master" | "replica" | "slave" => return Ok(Vec::new()),
-        _ => return Err(Error::new(format!("ERR Unknown client type '{}'", quoted(kind)))),
-    };
-    let mut connections = roster.all();
-    connections.retain(|presence| presence.details().is_subscriber() == wants_subscribers);
-    Ok(connections)
+/// The connections that the options of `CLIENT LIST` select.
+enum Selection {
+    All,
+    Ids(BTreeSet<i64>),
+    Subscribers,
+    Others,
+    Nothing,
 }
 
-/// Carries out `CLIENT LIST`.
-pub(super) fn list(mut call: Call<'_>) -> Result<()> {
-    let now = call.client.clock().instant();
-    let mut text = String::new();
-    for presence in selected(&mut call)? {
-        let details = presence.details();
-        if call.client.sees_connection(details.user.as_deref()) {
-            text.push_str(&line_of(&presence, &details, now));
+impl Selection {
+    fn read(args: &mut Args<'_>) -> Result<Self> {
+        if args.len() == 0 {
+            return Ok(Self::All);
+        }
+        if args.len() >= 2 && args.takes("id") {
+            let ids: Option<BTreeSet<i64>> = args.by_ref().map(integer).collect();
+            return Ok(Self::Ids(ids.ok_or("ERR Invalid client ID")?));
+        }
+        if args.len() != 2 || !args.takes("type") {
+            return Err(Error::syntax());
+        }
+        let kind = args.word()?;
+        match Keyword::of(kind).as_str() {
+            "normal" => Ok(Self::Others),
+            "pubsub" => Ok(Self::Subscribers),
+            // Nodes do not replicate over this port.
+            "master" | "replica" | "slave" => Ok(Self::Nothing),
+            _ => Err(Error::new(format!("ERR Unknown client type '{}'", quoted(kind)))),
         }
     }
-    call.reply().text(&text);
+
+    fn includes(&self, presence: &Presence, details: &Details) -> bool {
+        match self {
+            Self::All => true,
+            Self::Ids(ids) => i64::try_from(presence.id).is_ok_and(|id| ids.contains(&id)),
+            Self::Subscribers => details.is_subscriber(),
+            Self::Others => !details.is_subscriber(),
+            Self::Nothing => false,
+        }
+    }
+}
+
+/// Carries out `CLIENT LIST`. Each of thousands of connections may ask for megabytes, so long lists wait for their memory.
+pub(super) async fn list(mut call: Call<'_>) -> Result<()> {
+    let selection = Selection::read(&mut call.args)?;
+    let client = call.client;
+    let roster = &call.peer.enrolment.roster;
+    let build = |room: &mut ListRoom| {
+        let now = client.clock().instant();
+        let mut text = String::new();
+        for presence in roster.all() {
+            let details = presence.details();
+            if selection.includes(&presence, &details) && client.sees_connection(details.user.as_deref()) {
+                room.push(&mut text, &line_of(&presence, &details, now))?;
+            }
+        }
+        Ok(text)
+    };
+    let text = client.build_list(&build).await?;
+    let permit = client.admit_answer(text.len()).await?;
+    let reply = call.reply();
+    reply.text(&text);
+    reply.permits.extend(permit);
     Ok(())
 }
 
