@@ -57,7 +57,8 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
 }
 
 async fn open(client: &Client, args: &ConsumeArgs, group: String) -> Result<(Consumer, Option<EndOffsets>), CliError> {
-    let (admin, topic) = (client.admin(), &args.topic.name);
+    let admin = client.admin();
+    let topic = &args.topic.name;
     // A consumer group may wait for a topic that does not exist yet, but a user with a typo in the name would wait
     // forever.
     let found = admin.describe_topic(topic.as_str()).await.about(topic)?;

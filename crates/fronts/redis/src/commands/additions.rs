@@ -52,9 +52,13 @@ impl<'a> Addition<'a> {
 
 /// Returns the key by which a repeated entry is recognized: its producer, and its id or else its fields in any order.
 fn identity(producer: &[u8], id: Option<&[u8]>, mut fields: Args<'_>) -> Bytes {
-    let mut pairs: Vec<_> =
-        std::iter::from_fn(|| Some([fields.next().filter(|_| id.is_none())?, fields.next()?])).collect();
-    pairs.sort_unstable();
+    let mut pairs = Vec::new();
+    if id.is_none() {
+        while let Some((name, value)) = fields.next().zip(fields.next()) {
+            pairs.push([name, value]);
+        }
+        pairs.sort_unstable();
+    }
     let mut key = Vec::new();
     for word in [producer].into_iter().chain(pairs.into_iter().flatten()) {
         key.extend(word.len().to_be_bytes());

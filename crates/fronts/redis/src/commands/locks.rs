@@ -37,7 +37,10 @@ fn with_text(text: &[u8]) -> Result<(&'static str, Script)> {
 
 /// Carries out `SET` with `NX`.
 pub(super) async fn lock(mut call: Call<'_>) -> Result<()> {
-    let (key, token, mut is_lock, mut ms) = (call.args.word()?, call.args.word()?, false, None);
+    let key = call.args.word()?;
+    let token = call.args.word()?;
+    let mut is_lock = false;
+    let mut ms = None;
     let unsupported = || Error::unsupported("SET is supported only with NX, EX and PX, for locks");
     let now = call.client.clock().now().as_ms();
     let is_valid = |ms: &i64| *ms > 0 && ms.checked_add(now).is_some();
@@ -51,11 +54,15 @@ pub(super) async fn lock(mut call: Call<'_>) -> Result<()> {
             _ => return Err(unsupported()),
         }
     }
-    let stream = is_lock.then(|| call.stream(key)).ok_or_else(unsupported)??;
-    match stream.lock(call.args.shared(token), ms).await.map_err(Error::or_no_memory)? {
-        true => call.reply().ok(),
-        false => call.reply().null(),
-    };
+    if !is_lock {
+        return Err(unsupported());
+    }
+    let is_taken = call.stream(key)?.lock(call.args.shared(token), ms).await.map_err(Error::or_no_memory)?;
+    if is_taken {
+        call.reply().ok();
+    } else {
+        call.reply().null();
+    }
     Ok(())
 }
 
@@ -69,10 +76,12 @@ pub(super) async fn token(mut call: Call<'_>) -> Result<()> {
 
 /// Carries out `EVAL` or `EVALSHA`.
 pub(super) async fn run_script(mut call: Call<'_>) -> Result<()> {
-    let (_, script) = match (call.name, call.args.word()?) {
-        ("eval", text) => with_text(text)?,
+    let word = call.args.word()?;
+    let (_, script) = if call.name == "eval" {
+        with_text(word)?
+    } else {
         // Clients then send the script, and learn that there is no Lua.
-        (_, hash) => with_hash(hash).ok_or("NOSCRIPT No matching script. Please use EVAL.")?,
+        with_hash(word).ok_or("NOSCRIPT No matching script. Please use EVAL.")?
     };
     let (1, Some(key), Some(token)) = (call.args.integer()?, call.args.next(), call.args.next()) else {
         return Err("ERR this script takes one key, and the token as its first argument".into());

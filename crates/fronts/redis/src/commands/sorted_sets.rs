@@ -25,13 +25,15 @@ const fn number_of(score: u64) -> f64 {
 }
 
 pub(super) async fn insert(mut call: Call<'_>) -> Result<()> {
-    let (key, keeps_scores, mut members) = (call.args.word()?, call.args.takes("nx"), Vec::new());
+    let key = call.args.word()?;
+    let keeps_scores = call.args.takes("nx");
     if ["xx", "gt", "lt", "ch", "incr"].iter().any(|option| call.args.takes(option)) {
         return Err(Error::unsupported("ZADD is supported only with NX or without options"));
     }
     if call.args.len() == 0 || call.args.len() % 2 == 1 {
         return Err(Error::syntax());
     }
+    let mut members = Vec::new();
     while let Some((number, member)) = call.args.next().zip(call.args.next()) {
         // Rust reads a number that is too large as infinity.
         let has_overflowed = |score: u64| number_of(score).is_infinite() && number.iter().any(u8::is_ascii_digit);
@@ -150,7 +152,8 @@ pub(super) async fn range(mut call: Call<'_>) -> Result<()> {
 
 pub(super) async fn pop(mut call: Call<'_>) -> Result<()> {
     const OUT_OF_RANGE: &str = "ERR value is out of range, must be positive";
-    let (key, has_count) = (call.args.word()?, call.args.len() > 0);
+    let key = call.args.word()?;
+    let has_count = call.args.len() > 0;
     let count = if has_count { call.args.integer().ok().filter(|count| *count >= 0).ok_or(OUT_OF_RANGE)? } else { 1 };
     call.args.end()?;
     let members = call.stream(key)?.pop_lowest(amount(count)).await?;
