@@ -110,8 +110,11 @@ def test_one_node_answers_for_all(start: Callable[..., Node]) -> None:
     node = start("--nodes", "3")
     with highwater.Client(node.address) as client:
         client.create_topic("spread", 6, replicas=3)
-        leaders = {one["leader"] for one in node.run("topic", "describe", "spread")[0]["partitions"]}
-        assert len(leaders) == 3
+
+        def leaders() -> set[int]:
+            return {one["leader"] for one in node.run("topic", "describe", "spread")[0]["partitions"]}
+
+        until("each node leads", lambda: leaders() == {1, 2, 3})
         for number in range(12):
             client.publish("spread", str(number), partition=number % 6)
         expected = sorted(map(str, range(12)))

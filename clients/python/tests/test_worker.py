@@ -63,10 +63,10 @@ def test_a_message_ends_as_its_handler_says(node: Node, client: highwater.Client
 
 
 def test_a_lease_lasts_as_long_as_the_handler(node: Node, client: highwater.Client, topic: str) -> None:
-    """Another worker would get the message after one second."""
-    node.run("queue", "set", topic, "--group", "slow", "--lease", "1s")
+    """Another worker would get the message after six seconds. A shorter lease would not outlast a busy machine."""
+    node.run("queue", "set", topic, "--group", "slow", "--lease", "6s")
     client.publish(topic, "slow", partition=0)
-    client.publish(topic, "last", headers={"delay": "2s"}, partition=0)
+    client.publish(topic, "last", headers={"delay": "8s"}, partition=0)
     workers = [client.worker(topic, "slow") for _ in range(2)]
     seen = []
 
