@@ -38,7 +38,7 @@ def _fields(code: str, struct: str) -> dict:
 
 def cases(scene: Scene) -> Iterator[tuple[str, Case]]:
     """Return a case for each path."""
-    code = source("http/src/console/**/*.rs")
+    code = source("console/src/**/*.rs")
     for found in re.finditer(r'(?:impl (Page|Action) for (\w+) {\s+)?const \w*PATH: &[\w\' ]+ = "(.+)";', code):
         kind, struct, path = found.groups()
         if path not in OTHERS:

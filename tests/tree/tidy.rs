@@ -80,6 +80,7 @@ const OF_FRONTS: &[&str] = &[
     "routing",
     "amqp-wire",
     "definitions",
+    "web",
     "schemas",
     "proto",
     "service",

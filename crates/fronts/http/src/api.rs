@@ -19,21 +19,16 @@ mod work;
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
+use highwater_web::client::Client;
+use highwater_web::problem::{self, Problem};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder, Server};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use self::extract::Json;
-use crate::client::Client;
-use crate::problem::{self, Problem};
 
-pub(crate) use self::dead::{DeadLetter, History, parse_place, place_text};
 pub(crate) use self::events::keep_event_source;
-pub(crate) use self::extract::parse_form;
-pub(crate) use self::groups::state_name;
-pub(crate) use self::queues::QueueCounts;
-pub(crate) use self::webhooks::existing_webhook;
 
 #[derive(utoipa::OpenApi)]
 #[openapi(

@@ -20,24 +20,27 @@ use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use highwater_service::{ApiError, Guest, RequestHead, Session, TRACEPARENT};
 use highwater_types::ErrorCode;
+use highwater_web::client::Client;
+use highwater_web::console::Console;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::{Context, body};
 use hyper::body::Body as _;
 use tower_service::Service as _;
 
 use self::cors::AllowedOrigin;
 use self::site::Site;
 pub use self::site::path_prefix;
-use crate::client::Client;
 use crate::monitoring::PageState;
-use crate::problem::{Problem, Result};
-use crate::{Context, api, body, console, management, monitoring};
+use crate::{Options, api, management, monitoring};
 
 /// All routes, behind the checks.
 pub(crate) struct Gate {
+    pub(crate) options: Options,
     pub(crate) context: Arc<Context>,
     pub(crate) state: Arc<PageState>,
     monitoring: Router,
     api: Router,
-    console: Router,
+    pub(crate) console: Box<dyn Console>,
 }
 
 impl fmt::Debug for Gate {
@@ -139,17 +142,17 @@ pub fn is_own_path(path: &str) -> bool {
 }
 
 impl Gate {
-    pub(crate) fn new(context: Arc<Context>) -> Self {
+    pub(crate) fn new(options: Options, context: Arc<Context>, console: Box<dyn Console>) -> Self {
         let state = Arc::new(PageState::new());
         let monitoring = monitoring::routes(Arc::clone(&state));
-        Self { context, state, monitoring, api: api::routes(), console: console::routes() }
+        Self { options, context, state, monitoring, api: api::routes(), console }
     }
 
     /// Answers a request. The future is on the heap, because each connection would otherwise keep room for the largest.
     pub(crate) fn answer<'a>(&'a self, visitor: &'a Visitor, request: Request) -> BoxFuture<'a, Response> {
         visitor.has_asked.store(true, Ordering::Relaxed);
         let (head, body) = request.into_parts();
-        let inner = site::without(&self.context.options.path_prefix, &head.uri);
+        let inner = site::without(&self.options.path_prefix, &head.uri);
         match self.context.signed.claims(&head, inner.as_ref().unwrap_or(&head.uri).path()) {
             true => self.answer_signed(visitor, head, body),
             false => Box::pin(self.answer_own(visitor, head, body)),
@@ -157,7 +160,7 @@ impl Gate {
     }
 
     async fn answer_own(&self, visitor: &Visitor, mut head: Parts, body: Body) -> Response {
-        let options = &self.context.options;
+        let options = &self.options;
         let sent = head.headers.clone();
         let (guest, proxied) = visitor.guest.of_request(&sent);
         let site = match Site::of(&mut head, &options.path_prefix, visitor.is_encrypted, proxied) {
@@ -172,7 +175,7 @@ impl Gate {
             (Ok(response), _) => response,
             (Err(problem), Area::Api) => problem.into_response(),
             (Err(problem), Area::Management) => management::refusal(problem),
-            (Err(problem), Area::Console) => console::refusal(problem, &uri),
+            (Err(problem), Area::Console) => self.console.refusal(problem, &uri),
             (Err(problem), Area::Health | Area::Metrics) => problem.into_text(),
         };
         let mut response = caller.site.adapt(api::keep_event_source(&uri, &sent, response).await).await;
@@ -187,7 +190,7 @@ impl Gate {
     async fn pass(&self, area: Area, caller: &Caller<'_>, mut head: Parts, body: Body) -> Result<Response> {
         let Caller { visitor, guest, .. } = caller;
         if visitor.is_on_this_machine {
-            browsers::check_host(&head.headers, caller.forwarded_host, &self.context.options.hosts)?;
+            browsers::check_host(&head.headers, caller.forwarded_host, &self.options.hosts)?;
         }
         // A browser asks without its certificate and its login.
         if let Some(answer) = cors::preflight(&head, caller.is_origin_allowed).filter(|_| area == Area::Api) {
@@ -204,9 +207,8 @@ impl Gate {
         }
         visitor.check_place()?;
         let context = Arc::clone(&self.context);
-        if area == Area::Console && console::is_public(head.uri.path()) {
-            head.extensions.insert(console::Browser { guest: guest.clone() });
-            return Ok(call(&self.console, head, body).await);
+        if area == Area::Console && self.console.is_public(head.uri.path()) {
+            return Ok(self.console.answer_guest(guest.clone(), Request::from_parts(head, body)).await);
         }
         let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
         let host = caller.forwarded_host.or_else(|| head.headers.get(header::HOST)?.to_str().ok());
@@ -224,7 +226,7 @@ impl Gate {
             match area {
                 Area::Management => management::answer(head, body, self.state.stage()).await,
                 Area::Api => Ok(call(&self.api, head, body).await),
-                _ => Ok(call(&self.console, head, body).await),
+                _ => Ok(self.console.answer(Request::from_parts(head, body)).await),
             }
         });
         let response = service.in_turn(answer).await?;
@@ -246,7 +248,7 @@ impl Gate {
     async fn login(&self, area: Area, caller: &Caller<'_>, head: &Parts) -> Result<Session> {
         // A browser's `EventSource` sends no headers, so the session of the console also reads from the API.
         let takes_cookie = authorization(head).is_none() && (area == Area::Console || head.method == Method::GET);
-        let cookie = takes_cookie.then(|| console::session(&head.headers)).flatten();
+        let cookie = takes_cookie.then(|| self.console.session(&head.headers)).flatten();
         if let Some(session) = cookie.and_then(|cookie| caller.guest.login_with_cookie(cookie)) {
             return Ok(session);
         }
@@ -257,13 +259,13 @@ impl Gate {
 
     fn check_anonymous(&self, login: &Session, caller: &Caller<'_>, headers: &HeaderMap) -> Result<()> {
         if login.is_anonymous() && !caller.visitor.has_certificate {
-            if !self.context.options.is_api_open {
+            if !self.options.is_api_open {
                 let text = "on this address the API and the console need a login: create one with 'highwater user create \
                             admin', or open them to everybody with the setting http.allow_insecure_api";
                 return Err(Problem::new(StatusCode::UNAUTHORIZED, "login-needed", text));
             }
             // Through the published port of a container, a browser on this machine has another address.
-            browsers::check_host(headers, caller.forwarded_host, &self.context.options.hosts)?;
+            browsers::check_host(headers, caller.forwarded_host, &self.options.hosts)?;
         }
         Ok(())
     }

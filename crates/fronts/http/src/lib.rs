@@ -1,9 +1,9 @@
-//! The HTTP front: the API, RabbitMQ's management routes, the console, webhooks, metrics and health checks.
+//! The HTTP front: the API, RabbitMQ's management routes, webhooks, metrics and health checks.
 //!
 //! ```text
 //!   connection ──► gate ──┬──► api ─────────┬──► the service ◄── webhooks ──► receivers
 //!                         ├──► management ──┤
-//!                         ├──► console ─────┘
+//!                         ├──► the console ─┘
 //!                         ├──► monitoring
 //!                         └──► the front for signed requests
 //! ```
@@ -11,18 +11,10 @@
 //! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
 
 mod api;
-mod body;
-mod client;
 mod connection;
-mod console;
 mod gate;
 mod management;
-mod message;
 mod monitoring;
-mod problem;
-mod reading;
-mod replaying;
-mod value;
 mod webhooks;
 mod write_timeout;
 
@@ -35,6 +27,8 @@ pub use gate::{is_own_path, path_prefix};
 use highwater_net::{Port, Trust};
 use highwater_service::Client;
 use highwater_service::front::{Connection, Front, Protocol, Resources, SignedFront, Stage, Throttling};
+use highwater_web::Context;
+use highwater_web::console::Console;
 
 /// The time limit for a client to send the head of its first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,28 +56,17 @@ pub struct Options {
     pub allowed_origins: Vec<String>,
     /// The private networks that webhooks may call.
     pub webhook_networks: Vec<ipnet::IpNet>,
-    /// The schemas with which the console decodes records.
-    pub schemas: highwater_schemas::Decoder,
-    /// The topic that the console shows as the audit.
-    pub audit_topic: Option<String>,
 }
 
-/// What all requests share.
-struct Context {
+/// Returns the front, which shares its port with `signed` and `console`.
+pub fn front(
     options: Options,
-    resources: Resources,
     signed: Box<dyn SignedFront>,
-    history: console::History,
-}
-
-/// Returns the front, which shares its port with `signed`.
-pub fn front(options: Options, signed: Box<dyn SignedFront>, resources: &Resources) -> Arc<dyn Front> {
-    Arc::new(Gate::new(Arc::new(Context {
-        resources: resources.clone(),
-        signed,
-        history: console::History::default(),
-        options,
-    })))
+    console: Box<dyn Console>,
+    resources: &Resources,
+) -> Arc<dyn Front> {
+    let context = Arc::new(Context { resources: resources.clone(), signed });
+    Arc::new(Gate::new(options, context, console))
 }
 
 impl Front for Gate {
@@ -100,9 +83,9 @@ impl Front for Gate {
         let until_stop = |task: BoxFuture<'static, ()>| {
             shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(task));
         };
-        until_stop(Box::pin(webhooks::start(Arc::clone(&self.context), node.clone())));
-        if self.context.options.has_port {
-            until_stop(Box::pin(console::sample(Arc::clone(&self.context), node)));
+        until_stop(Box::pin(webhooks::start(Arc::clone(&self.context), &self.options.webhook_networks, node.clone())));
+        if self.options.has_port {
+            until_stop(self.console.sample(node));
         }
     }
 

@@ -28,13 +28,13 @@ use highwater_service::ApiError;
 use highwater_service::front::Stage;
 use highwater_service::management::unknown;
 use highwater_types::ErrorCode;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::value;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use self::bindings::Ends;
 use self::request::Request;
-use crate::problem::{Problem, Result};
-use crate::value;
 
 /// Answers a request that the gate has let in.
 pub(crate) fn answer(head: Parts, body: Body, stage: Stage) -> BoxFuture<'static, Result<Response>> {

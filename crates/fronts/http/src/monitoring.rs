@@ -19,10 +19,10 @@ use axum::{Extension, Router};
 use highwater_runtime as runtime;
 use highwater_service::front::Stage;
 use highwater_service::metrics::{Family, Scrape};
+use highwater_web::body::holding;
 
 use self::encode::Format;
 pub(crate) use self::state::PageState;
-use crate::body::holding;
 
 pub(crate) const PATHS: &str = "GET /metrics, /healthz or /readyz; the API is under /v1, the console under /console";
 

@@ -17,12 +17,13 @@ use std::time::Duration;
 
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::Client;
+use highwater_web::Context;
+use ipnet::IpNet;
 use tokio::task::JoinHandle;
 
 use self::destinations::Destinations;
 use self::sender::Sender;
 use self::worker::{Assignment, Worker};
-use crate::Context;
 
 /// The interval at which the webhooks of this node are compared with those that run.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,8 +36,8 @@ struct Running {
 }
 
 /// Makes this front the caller of the node's webhooks at once, and returns the future that runs them.
-pub(crate) fn start(context: Arc<Context>, node: Client) -> impl Future<Output = ()> {
-    let destinations = Destinations(context.options.webhook_networks.as_slice().into());
+pub(crate) fn start(context: Arc<Context>, networks: &[IpNet], node: Client) -> impl Future<Output = ()> + use<> {
+    let destinations = Destinations(networks.into());
     let sender = Arc::new(Sender::new(destinations, node.clock().clone()));
     if let Err(error) = node.set_webhook_caller(Arc::<Sender>::clone(&sender)) {
         tracing::error!(%error, "webhooks cannot be created or tested on this node");

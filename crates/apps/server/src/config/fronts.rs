@@ -61,9 +61,11 @@ impl Config {
             path_prefix: self.http.path_prefix.as_str().into(),
             allowed_origins: self.http.allowed_origins.clone(),
             webhook_networks: self.http.webhook_networks.clone(),
-            schemas: self.schemas.clone(),
-            audit_topic: self.auth.audit_topic.clone(),
         }
+    }
+
+    pub(crate) fn console_options(&self) -> highwater_console::Options {
+        highwater_console::Options { schemas: self.schemas.clone(), audit_topic: self.auth.audit_topic.clone() }
     }
 
     pub(crate) fn kafka_options(&self) -> highwater_kafka::Options {

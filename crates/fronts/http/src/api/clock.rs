@@ -1,12 +1,12 @@
 //! Moves the clock of a node that was started for tests.
 
+use highwater_web::client::Client;
+use highwater_web::message::time;
+use highwater_web::problem::Result;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::extract::{Json, Period};
-use crate::client::Client;
-use crate::message::time;
-use crate::problem::Result;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -2,13 +2,13 @@
 
 use axum::http::StatusCode;
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::message::time;
+use highwater_web::problem::Result;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::extract::{Json, NoOptions, Path, Query};
-use crate::client::Client;
-use crate::message::time;
-use crate::problem::Result;
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Connections {

@@ -15,6 +15,10 @@ use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_service::{Answer, ApiError, ReadableTopic};
 use highwater_types::{ErrorCode, TopicId};
+use highwater_web::client::Client;
+use highwater_web::message::Message;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::reading::{self, at_offset, format_offsets, parse_offsets};
 use http_body_util::BodyExt as _;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -24,10 +28,6 @@ use utoipa::IntoParams;
 
 use super::extract::{Path, Query, header_text, topic_id};
 use super::read::Unreadable;
-use crate::client::Client;
-use crate::message::Message;
-use crate::problem::{Problem, Result};
-use crate::reading::{self, at_offset, format_offsets, parse_offsets};
 
 /// The most partitions of one stream; every event names them all.
 const PARTITIONS_MAX: usize = 256;

@@ -9,14 +9,13 @@ use axum::response::{IntoResponse, Response};
 use highwater_notation::text;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 use highwater_types::text_file::{Encoding, without_mark};
-use percent_encoding::percent_decode;
+use highwater_web::client::Client;
+use highwater_web::form::parse_form;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::{body, value};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
-
-use crate::client::Client;
-use crate::problem::{Problem, Result};
-use crate::{body, value};
 
 pub(super) struct Path<T>(pub(super) T);
 pub(super) struct Query<T>(pub(super) T);
@@ -59,19 +58,6 @@ impl<T: Serialize> IntoResponse for Json<T> {
         let line = serde_json::to_string(&self.0).map(|json| json + "\n").map_err(Problem::internal);
         line.map(|line| ([(header::CONTENT_TYPE, value::JSON)], line)).into_response()
     }
-}
-
-/// Reads a query, or the body of a form.
-pub(crate) fn parse_form<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    // The parser would put the replacement character in the place of such bytes.
-    if let Some(field) = bytes.split(|byte| *byte == b'&').find(|field| percent_decode(field).decode_utf8().is_err()) {
-        let name = field.split(|byte| *byte == b'=').next().unwrap_or_default().escape_ascii();
-        return Err(Problem::invalid(format!(
-            "{name} is not percent-encoded UTF-8; a batch takes other bytes in keys and headers as {{\"base64\":\"…\"}}"
-        )));
-    }
-    let fields = serde_html_form::Deserializer::from_bytes(bytes);
-    serde_path_to_error::deserialize(fields).map_err(|error| Problem::invalid(error.to_string()))
 }
 
 /// Reads a body of JSON.

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use highwater_proto::v1;
 use highwater_service::ApiError;
+use highwater_web::client::Client;
+use highwater_web::groups::state_name;
+use highwater_web::problem::Result;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::extract::{Json, Path};
-use crate::client::Client;
-use crate::problem::Result;
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Groups {
@@ -53,14 +54,6 @@ struct GroupPartition {
     lag_ms: Option<u64>,
     /// The member that reads it.
     member: Option<String>,
-}
-
-pub(crate) const fn state_name(state: v1::GroupState) -> &'static str {
-    match state {
-        v1::GroupState::Stable => "stable",
-        v1::GroupState::PreparingRebalance | v1::GroupState::CompletingRebalance => "rebalancing",
-        v1::GroupState::Unspecified | v1::GroupState::Empty | v1::GroupState::Dead => "empty",
-    }
 }
 
 /// Describes a consumer group.

@@ -5,18 +5,18 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1::{self, MessageEnding, MessageState};
 use highwater_types::queue::headers::{QUEUE, queue_address};
+use highwater_web::client::Client;
+use highwater_web::dead_letters::History;
+use highwater_web::message::{Readable, fields_of, time};
+use highwater_web::problem::Result;
+use highwater_web::value::Value;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::dead::History;
 use super::extract::{Json, Path, Period, Query, topic_id, wait_ms};
 use super::publish::{MessageOptions, Stored, one_message};
 use super::queues::{Named, QueuePath};
-use crate::client::Client;
-use crate::message::{Readable, fields_of, time};
-use crate::problem::Result;
-use crate::value::Value;
 
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 

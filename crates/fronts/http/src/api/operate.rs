@@ -3,17 +3,17 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::dead_letters::History;
+use highwater_web::message::{Message, time};
+use highwater_web::problem::{Problem, Result};
+use highwater_web::replaying::{Replay, cursor_text};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::History;
 use super::connections::Connection;
 use super::extract::{Json, Path, Period, Query, count};
 use super::queues::{Named, QueuePath, QueueState};
-use crate::client::Client;
-use crate::message::{Message, time};
-use crate::problem::{Problem, Result};
-use crate::replaying::{Replay, cursor_text};
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

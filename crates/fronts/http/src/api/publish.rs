@@ -14,16 +14,16 @@ use highwater_service::TRACEPARENT;
 use highwater_service::{Publish, Published};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, TTL};
 use highwater_types::text_file::without_mark;
+use highwater_web::body;
+use highwater_web::client::Client;
+use highwater_web::message::{new_header, parse_header};
+use highwater_web::problem::{Problem, Result};
+use highwater_web::value::{self, CONTENT_TYPE};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use self::batch::{Batch, NewMessage};
 use super::extract::{Json, Path, Query, header_text, invalid_json};
-use crate::body;
-use crate::client::Client;
-use crate::message::{new_header, parse_header};
-use crate::problem::{Problem, Result};
-use crate::value::{self, CONTENT_TYPE};
 
 /// A larger batch is parsed on another thread, because it can take a tenth of a second and more.
 const INLINE_BATCH_BYTES_MAX: usize = 4 << 20;

@@ -1,13 +1,13 @@
 //! Purges a queue group.
 
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::problem::Result;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::extract::{Json, Query};
 use super::queues::{Named, QueuePath};
-use crate::client::Client;
-use crate::problem::Result;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

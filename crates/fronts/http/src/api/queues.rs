@@ -4,12 +4,13 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::groups::QueueCounts;
+use highwater_web::problem::{Problem, Result};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::extract::{Json, NoOptions, Path, Period, Query};
-use crate::client::Client;
-use crate::problem::{Problem, Result};
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
@@ -131,47 +132,6 @@ pub(super) async fn list_queues(client: Client) -> Result<Json<Queues>> {
         ListedQueue { queue, open: it.open, paused: it.pause }
     });
     Ok(Json(Queues { queues: queues.collect(), omissions }))
-}
-
-/// The messages of a queue group by their state, over all partitions.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct QueueCounts {
-    /// Not done, not dead, and not leased; includes `delayed` and `resting`.
-    pub(crate) waiting: u64,
-    /// `waiting` without `delayed`.
-    pub(crate) due: u64,
-    pub(crate) delayed: u64,
-    /// Failed, and waiting for the retry.
-    pub(crate) resting: u64,
-    /// With a worker.
-    pub(crate) leased: u64,
-    pub(crate) dead: u64,
-    pub(crate) acked: u64,
-    /// The age of the oldest message that is neither done nor dead.
-    pub(crate) oldest_age_ms: Option<u64>,
-    /// The reason, while the group is paused.
-    paused: Option<String>,
-    /// The workers that are connected, or have polled within a minute. Null while a node is too old to count them.
-    pub(crate) workers: Option<u32>,
-}
-
-impl QueueCounts {
-    pub(crate) fn of(described: &v1::DescribeQueueResponse) -> Self {
-        let partitions = &described.partitions;
-        let sum = |count: fn(&v1::QueuePartition) -> u64| partitions.iter().map(count).sum();
-        Self {
-            workers: described.workers,
-            due: sum(|partition| partition.waiting.saturating_sub(partition.delayed)),
-            waiting: sum(|partition| partition.waiting),
-            delayed: sum(|partition| partition.delayed),
-            resting: sum(|partition| partition.resting),
-            leased: sum(|partition| partition.leased),
-            dead: sum(|partition| partition.dead),
-            acked: sum(|partition| partition.acked),
-            oldest_age_ms: partitions.iter().filter_map(|partition| partition.oldest_age_ms).max(),
-            paused: partitions.iter().find_map(|partition| Some(partition.pause.as_ref()?.reason.clone())),
-        }
-    }
 }
 
 /// Counts the messages of a queue group.

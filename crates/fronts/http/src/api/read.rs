@@ -2,14 +2,14 @@
 
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::message::Message;
+use highwater_web::problem::Result;
+use highwater_web::reading;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::extract::{Json, Path, Period, Query, count, topic_id, wait_ms};
-use crate::client::Client;
-use crate::message::Message;
-use crate::problem::Result;
-use crate::reading;
 
 /// The bytes of the log that one request reads, unless a single message is larger.
 const BYTES_MAX: u32 = 1 << 20;

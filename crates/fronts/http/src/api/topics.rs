@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 
 use axum::http::StatusCode;
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::problem::{Problem, Result};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::extract::{Json, NoOptions, Path, Query};
-use crate::client::Client;
-use crate::problem::{Problem, Result};
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Topics {

@@ -5,13 +5,14 @@ use std::collections::HashMap;
 use axum::http::StatusCode;
 use highwater_notation::text::count;
 use highwater_proto::v1;
+use highwater_web::client::Client;
+use highwater_web::message;
+use highwater_web::problem::Result;
+use highwater_web::webhooks::existing_webhook;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::extract::{Json, NoOptions, Path, Period, Query};
-use crate::client::Client;
-use crate::message;
-use crate::problem::{Problem, Result};
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -95,13 +96,6 @@ pub(super) struct Webhooks {
 pub(super) async fn list_webhooks(client: Client) -> Result<Json<Webhooks>> {
     let webhooks = client.list_webhooks(v1::ListWebhooksRequest {}).await?.webhooks;
     Ok(Json(Webhooks { webhooks: webhooks.into_iter().map(Into::into).collect() }))
-}
-
-/// Returns a webhook, or the problem with the status 404.
-pub(crate) async fn existing_webhook(client: &Client, name: &str) -> Result<v1::Webhook> {
-    let webhooks = client.list_webhooks(v1::ListWebhooksRequest {}).await?.webhooks;
-    let unknown = || Problem::new(StatusCode::NOT_FOUND, "unknown-webhook", format!("there is no webhook '{name}'"));
-    webhooks.into_iter().find(|webhook| webhook.name == name).ok_or_else(unknown)
 }
 
 /// Describes a webhook.

@@ -10,16 +10,16 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use highwater_proto::v1::{self, outcome::Kind};
 use highwater_service::ApiError;
+use highwater_web::client::Client;
+use highwater_web::message::Message;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::{body, value};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::extract::{Json, Period, count, parse_json, wait_ms};
 use super::queues::{Named, QueuePath};
-use crate::client::Client;
-use crate::message::Message;
-use crate::problem::{Problem, Result};
-use crate::{body, value};
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

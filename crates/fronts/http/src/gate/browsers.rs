@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-
-use crate::problem::{Problem, Result};
+use highwater_web::problem::{Problem, Result};
 
 /// What pages of the console may do: load their own files, and send their own forms.
 pub(super) const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \

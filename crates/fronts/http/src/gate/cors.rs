@@ -3,8 +3,7 @@
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-
-use crate::problem::{Problem, Result};
+use highwater_web::problem::{Problem, Result};
 
 /// The origin of a request, which is allowed.
 pub(super) struct AllowedOrigin(HeaderValue);

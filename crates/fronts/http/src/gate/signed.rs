@@ -11,10 +11,10 @@ use futures_util::future::BoxFuture;
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_service::Budget;
 use highwater_service::front::Reply;
+use highwater_web::body;
+use highwater_web::problem::{Problem, Result};
 
 use super::{Caller, Gate, Site, Visitor, browsers};
-use crate::body;
-use crate::problem::{Problem, Result};
 
 /// Bodies up to this size are smaller than their connection's buffer. They do not wait for the budget of producers, so
 /// receives and deletes go on while that is used up.
@@ -51,11 +51,11 @@ impl Gate {
     async fn start_signed(&self, visitor: &Visitor, head: &mut Parts, body: Body) -> Result<Running> {
         let (context, sent, uri) = (&*self.context, head.headers.clone(), head.uri.clone());
         let (guest, proxied) = visitor.guest.of_request(&sent);
-        let site = Site::of(head, &context.options.path_prefix, visitor.is_encrypted, proxied)?;
+        let site = Site::of(head, &self.options.path_prefix, visitor.is_encrypted, proxied)?;
         let forwarded_host = proxied.and_then(|proxied| proxied.host);
         let caller = Caller { visitor, guest, site, forwarded_host, is_origin_allowed: false };
         if visitor.is_on_this_machine {
-            browsers::check_host(&sent, forwarded_host, &context.options.hosts)?;
+            browsers::check_host(&sent, forwarded_host, &self.options.hosts)?;
         }
         visitor.check_certificate()?;
         browsers::check_origin_of_any(head, forwarded_host)?;

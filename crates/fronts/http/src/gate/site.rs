@@ -8,9 +8,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Uri, header};
 use axum::response::Response;
 use highwater_service::Proxied;
+use highwater_web::problem::{Problem, Result};
 use http_body_util::BodyExt as _;
-
-use crate::problem::{Problem, Result};
 
 /// The attributes by which pages name paths. Users' text cannot look like them, because its quotes are escaped.
 const LINKS: [&str; 3] = [" href=\"", " action=\"", " src=\""];

@@ -7,13 +7,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use highwater_definitions::binding_json;
 use highwater_proto::v1;
 use highwater_service::management::{BindingFilter, ListRoom, unknown};
+use highwater_web::problem::Result;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
 use super::listing::Listing;
 use super::{Request, done, exchanges, queues};
-use crate::problem::Result;
 
 const IN_KEY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 const IN_PATH: &AsciiSet = &IN_KEY.remove(b'~');

@@ -9,10 +9,10 @@ use highwater_routing::topology::ExchangeKind;
 use highwater_service::front::Listener;
 use highwater_service::management::unknown;
 use highwater_types::NodeId;
+use highwater_web::problem::Result;
 use serde_json::{Value, json};
 
 use super::{Request, connections, done, merged, node_name, queues};
-use crate::problem::Result;
 
 /// The feature flags of RabbitMQ that stand for something that clients find here. They cannot be switched off.
 const FEATURE_FLAGS: [(&str, &str); 6] = [

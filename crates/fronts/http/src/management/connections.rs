@@ -9,11 +9,11 @@ use highwater_routing::extensions::CONSUMER_TIMEOUT;
 use highwater_service::ApiError;
 use highwater_service::management::unknown;
 use highwater_types::ErrorCode;
+use highwater_web::problem::Result;
 use serde_json::{Value, json};
 
 use super::listing::Listing;
 use super::{Request, done, node_name};
-use crate::problem::Result;
 
 fn name_of(connection: &v1::AmqpConnection) -> String {
     format!("{} -> {}", connection.address, node_name(connection.node))

@@ -3,11 +3,11 @@
 use axum::response::Response;
 use highwater_definitions::exchange_json;
 use highwater_proto::v1;
+use highwater_web::problem::Result;
 use serde_json::{Value, json};
 
 use super::listing::Listing;
 use super::{Request, done, merged};
-use crate::problem::Result;
 
 /// Returns the name that a segment of a path stands for. That of the default exchange is empty.
 pub(super) fn name_of(segment: &str) -> &str {

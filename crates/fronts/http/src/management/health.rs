@@ -3,12 +3,12 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1;
+use highwater_web::problem::{Problem, Result};
 use serde_json::{Value, json};
 
 use super::cluster::{listeners, protocol_of};
 use super::{Request, merged, node_name, reply};
 use crate::monitoring::readiness;
-use crate::problem::{Problem, Result};
 
 /// Fails if a disk is full, on any node or on this one.
 pub(super) async fn alarms(request: &Request, is_local: bool) -> Result<Response> {

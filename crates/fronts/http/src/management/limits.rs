@@ -3,10 +3,10 @@
 use axum::response::Response;
 use highwater_definitions::{limits_json, no_limit};
 use highwater_routing::limit::Limited;
+use highwater_web::problem::Result;
 use serde_json::json;
 
 use super::{Request, done};
-use crate::problem::Result;
 
 pub(super) async fn of_users(request: &Request, name: Option<&str>) -> Result<Response> {
     let mut users = request.client.user_limits();

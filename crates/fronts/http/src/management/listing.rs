@@ -7,10 +7,10 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use highwater_routing::pattern::{Effort, Matching, Pattern, escape};
 use highwater_service::management::ListRoom;
+use highwater_web::problem::{Problem, Result};
 use serde_json::{Value, json};
 
 use super::{Request, reply, reply_text};
-use crate::problem::{Problem, Result};
 
 const PAGE_SIZE_DEFAULT: usize = 100;
 const PAGE_SIZE_MAX: usize = 500;

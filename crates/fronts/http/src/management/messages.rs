@@ -2,23 +2,16 @@
 
 use axum::response::Response;
 use highwater_definitions::message_json;
-use highwater_routing::refusal::Refusal;
 use highwater_service::ApiError;
 use highwater_service::messaging::{Channel, Event, Peer, Publish};
 use highwater_types::ErrorCode;
+use highwater_web::problem::{Problem, Result};
 use serde_json::{Value, json};
 
 use super::{Request, exchanges, reply};
-use crate::problem::{Problem, Result};
 
 /// An answer has fewer messages than were asked for when they have reached this size.
 const GET_BYTES_MAX: usize = 4 << 20;
-
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
-        ApiError::from(refusal).into()
-    }
-}
 
 fn open_channel(request: &Request, vhost: &str) -> Result<Channel> {
     let peer = Peer { product: "management API".to_owned(), ..Peer::default() };

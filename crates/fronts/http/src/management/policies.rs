@@ -4,10 +4,10 @@ use axum::response::Response;
 use highwater_definitions::policy_json;
 use highwater_proto::v1;
 use highwater_service::management::missing;
+use highwater_web::problem::Result;
 
 use super::listing::Listing;
 use super::{Request, done};
-use crate::problem::Result;
 
 pub(super) async fn list(request: &Request, vhost: Option<String>, is_operator: bool) -> Result<Response> {
     let mut policies = request.client.list_policies(v1::ListPoliciesRequest { vhost }).await?.policies;

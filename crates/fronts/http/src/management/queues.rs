@@ -6,11 +6,11 @@ use highwater_proto::v1;
 use highwater_service::ApiError;
 use highwater_service::management::missing;
 use highwater_types::ErrorCode;
+use highwater_web::problem::Result;
 use serde_json::{Value, json};
 
 use super::listing::Listing;
 use super::{Request, done, merged, node_name};
-use crate::problem::Result;
 
 fn shown(queue: &v1::NamedQueue) -> Value {
     let own = json!({

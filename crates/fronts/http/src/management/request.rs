@@ -8,12 +8,12 @@ use bytes::Bytes;
 use highwater_definitions::Fields;
 use highwater_service::front::Stage;
 use highwater_service::management::Reach;
+use highwater_web::body;
+use highwater_web::client::Client;
+use highwater_web::form::parse_form;
+use highwater_web::problem::{Problem, Result};
 
 use super::demands;
-use crate::api::parse_form;
-use crate::body;
-use crate::client::Client;
-use crate::problem::{Problem, Result};
 
 pub(super) struct Request {
     pub(super) client: Client,

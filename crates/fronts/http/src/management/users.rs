@@ -5,10 +5,10 @@ use highwater_definitions::limits_json;
 use highwater_service::management::{Permission, Scope, TaggedUser, unknown};
 use highwater_types::access::CLUSTER_NAME;
 use highwater_types::{Operation, ResourceKind};
+use highwater_web::problem::Result;
 use serde_json::{Value, json};
 
 use super::{Request, done};
-use crate::problem::Result;
 
 /// The hash of a password is never shown, but tools need its field.
 fn shown(user: &TaggedUser) -> Value {

@@ -4,10 +4,10 @@ use axum::response::Response;
 use highwater_definitions::{SkippedDefinitions, vhost_json};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
+use highwater_web::problem::{Problem, Result};
 use serde_json::{Value, json};
 
 use super::{Request, done, reply, reply_text};
-use crate::problem::{Problem, Result};
 
 fn shown(request: &Request, name: &str) -> Result<Value> {
     Ok(vhost_json(name, &request.client.managed_host(name)?.settings()))

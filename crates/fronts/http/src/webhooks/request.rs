@@ -8,11 +8,11 @@ use highwater_runtime::clock::Clock;
 use highwater_service::TRACEPARENT;
 use highwater_service::sqs::calls::CallTerms;
 use highwater_service::webhooks::Webhook;
+use highwater_web::value::{self, CONTENT_TYPE, Value};
 use http_body_util::Full;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_encode};
 
 use super::signature;
-use crate::value::{self, CONTENT_TYPE, Value};
 
 /// The headers of a message get this prefix, so that a producer can set none that a receiver or a proxy trusts.
 const FORWARDED: &str = "highwater-header-";

@@ -9,15 +9,15 @@ use highwater_notation::message::JsonMessage;
 use highwater_proto::v1;
 use highwater_types::Timestamp;
 use highwater_types::text_file::without_mark;
+use highwater_web::body::MESSAGES_BYTES_MAX;
+use highwater_web::message::new_header;
+use highwater_web::problem::{Problem, Result};
+use highwater_web::value::{self, CONTENT_TYPE};
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
 use crate::api::extract::{header_text, invalid_body, json_of, refuse_query};
-use crate::body::MESSAGES_BYTES_MAX;
-use crate::message::new_header;
-use crate::problem::{Problem, Result};
-use crate::value::{self, CONTENT_TYPE};
 
 /// The most messages and headers of a batch together. Each takes far more memory than its few bytes in the body.
 const PARTS_MAX: usize = 20_000;
