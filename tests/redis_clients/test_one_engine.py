@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -81,6 +82,8 @@ def test_the_operator_names_a_stream_by_its_key(nodes, here, key):
         f"topics?search={key}",
         f"queue?topic={topic}&group=g",
         f"topic?topic={topic}",
+        f"topic?topic={quote(shown)}",
+        f"queue?topic={quote(shown)}&group=g",
     ):
         assert shown in nodes.http(f"/console/{page}")
     nodes.command(f"produce {shown} tea")

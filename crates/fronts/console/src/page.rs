@@ -78,7 +78,21 @@ impl Visit {
         let summary = summary.await?;
         // A refresh in the background, perhaps of another tab, leaves the notice for the page that it is meant for.
         let notice = Notice::of(headers).filter(|_| !headers.contains_key("highwater-refresh"));
-        Ok(Self { client, summary, token: FormToken::of(headers), notice, uri })
+        let mut visit = Self { client, summary, token: FormToken::of(headers), notice, uri };
+        if let Some(uri) = visit.with_topic_of_key() {
+            visit.uri = uri;
+        }
+        Ok(visit)
+    }
+
+    /// Returns the address with the name of the topic, if its parameter `topic` is the key of a stream.
+    fn with_topic_of_key(&self) -> Option<Uri> {
+        let given = self.parameter("topic");
+        if given.is_empty() || TopicName::new(&given).is_ok() {
+            return None;
+        }
+        let (topic, _) = self.summary.streams.iter().find(|(_, key)| **key == given)?;
+        self.with(&[("topic", topic.as_str())]).parse::<Uri>().ok()
     }
 
     /// Returns whether to offer something. The service checks it again when it is done.
