@@ -73,7 +73,7 @@ impl Reply {
     }
 
     pub(crate) fn double(&mut self, number: f64) -> &mut Self {
-        let text = number.to_string();
+        let text = double_text(number);
         if self.is_resp3 { self.line(b',', &[text.as_bytes()]) } else { self.bulk(text) }
     }
 
@@ -119,4 +119,22 @@ impl Reply {
     pub(crate) fn push(&mut self, count: usize) -> &mut Self {
         self.head(if self.is_resp3 { b'>' } else { b'*' }, count)
     }
+}
+
+/// Writes a number as Redis does, which decides by the place of its last digit whether it gets an exponent.
+fn double_text(number: f64) -> String {
+    const EXACT_INTEGER_MAX: f64 = (1_u64 << 62) as f64;
+    if number.fract() == 0.0 && number.abs() <= EXACT_INTEGER_MAX {
+        return format!("{number:.0}");
+    }
+    let scientific = format!("{number:e}");
+    // Infinity has no exponent.
+    let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
+    let exponent: i64 = exponent.parse().unwrap_or_default();
+    let decimals = mantissa.split_once('.').map_or(0, |(_, decimals)| decimals.len());
+    let last_place = exponent.saturating_sub_unsigned(decimals as u64);
+    if (-6..=7).contains(&last_place) || exponent.abs() <= 3 {
+        return number.to_string();
+    }
+    format!("{mantissa}e{exponent:+}")
 }
