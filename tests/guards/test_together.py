@@ -166,10 +166,20 @@ def test_many_readers_of_a_large_member_and_a_large_token_get_them(scene):  # no
     scene.check_writes()
 
 
-def test_unread_lists_of_clients_wait_for_their_memory(scene):  # noqa: F811
+def connect_with_long_names(within, stack):
+    """Return connections that make the list of clients about 2 MB long."""
     name = "n" * 1_000
     introduction = f"CLIENT SETNAME {name}\r\nCLIENT SETINFO LIB-NAME {name}\r\nCLIENT SETINFO LIB-VER {name}\r\n"
+    links = [stack.enter_context(within.connect("redis")) for _ in range(700)]
+    for link in links:
+        link.sendall(f"AUTH {APP} {PASSWORD}\r\n{introduction}".encode())
+    for link in links:
+        with link.makefile("rb") as answers:
+            assert answers.read(20) == b"+OK\r\n" * 4
+    return links
 
+
+def test_unread_lists_of_clients_wait_for_their_memory(scene):  # noqa: F811
     def ask_without_reading(links):
         for link in links:
             link.sendall(b"CLIENT LIST\r\n" * 5)
@@ -177,13 +187,19 @@ def test_unread_lists_of_clients_wait_for_their_memory(scene):  # noqa: F811
         assert scene.redis(APP).client_list("pubsub") == []
 
     with scene.resident_within(MEMORY_BYTES // 2), contextlib.ExitStack() as stack:
-        links = [stack.enter_context(scene.connect("redis")) for _ in range(700)]
-        for link in links:
-            link.sendall(f"AUTH {APP} {PASSWORD}\r\n{introduction}".encode())
-        for link in links:
-            with link.makefile("rb") as answers:
-                assert answers.read(20) == b"+OK\r\n" * 4
+        links = connect_with_long_names(scene, stack)
         assert scene.withstands("CLIENT LIST", lambda: ask_without_reading(links[:200])) is None
     assert "has disconnected the user" not in scene.nodes.log()
     until("the list is short again", lambda: len(scene.redis(APP).client_list()) < 100)
+    scene.check_writes()
+
+
+def test_a_transaction_whose_client_has_gone_keeps_no_answers(scene):  # noqa: F811
+    with scene.resident_within(MEMORY_BYTES // 2), contextlib.ExitStack() as stack:
+        links = connect_with_long_names(scene, stack)
+        for link in links[:200]:
+            link.sendall(b"MULTI\r\n" + b"CLIENT LIST\r\n" * 3 + b"EXEC\r\n")
+            link.close()
+        until("the transactions have ended", lambda: scene.redis(APP).info("clients")["connected_clients"] < 510)
+    assert "has disconnected the user" not in scene.nodes.log()
     scene.check_writes()

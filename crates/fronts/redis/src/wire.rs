@@ -105,8 +105,15 @@ impl Wire {
     /// Takes over the answers, with `memory` for those that have none.
     pub(crate) fn send(&mut self, reply: &mut Reply, memory: impl FnOnce() -> ReaderMemory) {
         let mut permits = std::mem::take(&mut reply.permits);
-        if reply.bytes.is_empty() || self.is_broken {
-            return reply.bytes.clear();
+        if self.is_broken {
+            reply.bytes.clear();
+        }
+        // No permit covers the room of answers that were dropped, and the next command may wait for long.
+        if reply.bytes.capacity() > FREE_BYTES.max(2 * reply.bytes.len()) {
+            reply.bytes.shrink_to_fit();
+        }
+        if reply.bytes.is_empty() {
+            return;
         }
         let mut bytes = std::mem::replace(&mut reply.bytes, std::mem::take(&mut self.spare));
         self.unsent_bytes += bytes.len();
