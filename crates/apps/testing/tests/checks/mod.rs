@@ -88,3 +88,17 @@ fn hold_a_node() {
     println!("address={}", node.address());
     std::io::stdin().read_line(&mut String::new()).unwrap();
 }
+
+/// Returns the median time of 21 starts.
+pub(crate) fn time_of_start(start: impl Fn() -> Node) -> Duration {
+    const STARTS: usize = 21;
+    let mut times = Vec::new();
+    for _ in 0..STARTS {
+        let began = Instant::now();
+        let node = start();
+        times.push(began.elapsed());
+        serves_all_protocols(&node);
+    }
+    times.sort_unstable();
+    times.swap_remove(STARTS / 2)
+}

@@ -13,13 +13,19 @@ use std::time::Duration;
 use highwater_client::{Client, MessageState, NewTopic, Record};
 use highwater_testing::Node;
 
-use crate::checks::{Holder, serves_all_protocols};
+use crate::checks::{Holder, serves_all_protocols, time_of_start};
 
 #[test]
 fn nodes_that_start_together_share_no_ports_and_no_data() {
     let starting: Vec<_> = (0..4).map(|_| std::thread::spawn(Node::start)).collect();
     let nodes: Vec<Node> = starting.into_iter().map(|thread| thread.join().unwrap().unwrap()).collect();
     nodes.iter().for_each(serves_all_protocols);
+}
+
+#[test]
+#[ignore = "a measurement: see docs/start/testing.md"]
+fn time_of_a_start_from_a_binary() {
+    println!("{:.0?}", time_of_start(|| Node::start().unwrap()));
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use highwater_testing::Node;
 use highwater_tests::compose::{available, image};
 use highwater_tests::skip;
 
-use crate::checks::{Holder, port_of, serves_all_protocols};
+use crate::checks::{Holder, port_of, serves_all_protocols, time_of_start};
 
 fn docker(arguments: &[&str]) -> String {
     let output = Command::new("docker").args(arguments).output().unwrap();
@@ -54,4 +54,11 @@ fn a_container_serves_a_test_and_is_removed_even_if_the_test_is_killed() {
     let holder = Holder::start(&[("HIGHWATER_BINARY", ""), ("HIGHWATER_IMAGE", &image())]);
     let container = Container::at(&holder.address);
     holder.kill_and_wait_until(|| container.is_removed());
+}
+
+#[test]
+#[ignore = "a measurement: see docs/start/testing.md"]
+fn time_of_a_start_from_an_image() {
+    let image = image();
+    println!("{:.0?}", time_of_start(|| Node::builder().image(&image).start().unwrap()));
 }
