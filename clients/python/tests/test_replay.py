@@ -20,22 +20,25 @@ def test_a_replay_from_a_position_reads_its_partition(client: highwater.Client, 
     assert list(client.replay(topic, 3, partition=0)) == []
 
 
-def test_no_record_of_a_topic_that_was_created_again_is_skipped(node: Node, client: highwater.Client) -> None:
+async def test_no_record_of_a_topic_that_was_created_again_is_skipped(node: Node, client: highwater.Client) -> None:
     """A replay ends with an error, and a subscriber begins again."""
     client.create_topic("again", 1)
     for _ in range(32):  # more than the readers fetch ahead
         client.publish("again", bytes(900_000))
-    replay = client.replay("again", follow=True)
-    subscriber = client.subscribe("again", from_start=True)
-    next(replay)
-    next(subscriber)
-    node.run("topic", "delete", "again", "--yes")
-    client.create_topic("again", 1)
-    for _ in range(40):
-        client.publish("again", "new")
-    with pytest.raises(highwater.HighwaterError, match="was deleted"):
-        next(record for record in replay if record.value == b"new")
-    assert next(record for record in subscriber if record.value == b"new").offset == 0
+    async with highwater.AsyncClient(node.address) as reader:
+        replay = reader.replay("again", follow=True)
+        subscriber = reader.subscribe("again", from_start=True)
+        await anext(subscriber)
+        await anext(replay)
+        # These calls block the event loop, because a subscriber that asks while there is no topic rightly fails.
+        node.run("topic", "delete", "again", "--yes")
+        client.create_topic("again", 1)
+        for _ in range(40):
+            client.publish("again", "new")
+        with pytest.raises(highwater.HighwaterError, match="UNKNOWN_TOPIC"):
+            await anext(record async for record in replay if record.value == b"new")
+        first = await anext(record async for record in subscriber if record.value == b"new")
+    assert first.offset == 0
 
 
 def test_a_replay_from_a_time_reads_all_partitions(client: highwater.Client, topic: str) -> None:
