@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A [`Channel`] runs on the node of its client. It checks, routes and charges, and numbers deliveries and confirms. Each
-//! queue has one host, at the leader of its partition or on the node that has it in memory, which decides everything that
-//! concerns more than one channel. The reasons are in `docs/adr/140`.
+//! partition of a queue has one host, at its leader or on the node that has the queue in memory, which decides everything
+//! that concerns more than one channel. The reasons are in `docs/adr/140`.
 //!
 //! Invariant: a host stores nothing that must outlive it. Links repeat what it needs to know to its successor.
 
@@ -27,6 +27,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::QUEUE_GROUP;
+use highwater_types::PartitionId;
 
 pub use self::blocking::{Blocked, Blocking};
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
@@ -52,6 +53,12 @@ impl Messaging {
     pub(crate) fn new_link_id(&self) -> protocol::LinkId {
         self.links.fetch_add(1, Ordering::Relaxed)
     }
+}
+
+/// Returns the first half of the stamps of the messages that leave one partition of the queue or topic with this id.
+pub(crate) fn sender_of(id: [u8; 16], partition: PartitionId) -> u64 {
+    // The lower bits are mixed with a time in milliseconds.
+    folded(id) ^ (u64::from(partition.get()) << 48)
 }
 
 /// Returns 64 random bits of a UUID, each of whose halves has some fixed ones.

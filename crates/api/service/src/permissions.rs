@@ -187,6 +187,11 @@ impl Service {
     /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
+        let image = self.router.image();
+        // Only a user who may see an attached queue learns what its topic is.
+        let sees_it = self.may_in(&image, &Access { operation: Operation::Describe, ..access.clone() });
+        let of_topic = image.access_to_records(access).filter(|of_topic| sees_it && !self.may_in(&image, of_topic));
+        let access = of_topic.as_ref().unwrap_or(access);
         let Access { operation, resource, is_prefix, .. } = access;
         let mut name = access.shown_name().into_owned();
         shorten(&mut name, MESSAGE_BYTES_MAX / 2);

@@ -49,6 +49,8 @@ mod work;
 mod worker;
 
 pub use highwater_groups::queue::{AckToken, Batching, FROM_SOURCE, Terms};
+pub use highwater_routing::extensions::QUEUE_TOPIC;
+pub use highwater_routing::topology::DEFAULT_VHOST;
 
 pub(crate) use self::calls::{Call, Repeats, Reply, answer_to_wire};
 pub use self::calls::{Counts, Delivery, Proto, Verdict};
@@ -61,7 +63,7 @@ pub(crate) use self::local::{
 pub(crate) use self::metrics::QueueSource;
 pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::names::listing;
-pub use self::names::{AMQP_KIND, OWN_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
+pub use self::names::{AMQP_KIND, ATTACHED_KIND, OWN_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
 pub(crate) use self::partitions::CALLS_MAX;
 pub(crate) use self::router::{Delay, route_message};
 pub use self::settings::default_queue_settings;

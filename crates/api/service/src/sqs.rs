@@ -1,5 +1,5 @@
-//! The definitions that the front `sqs` keeps in the metadata, and the permissions for them. A queue is a topic with one
-//! partition and the queue group `sqs`, and an SNS topic is an exchange.
+//! The definitions that the front `sqs` keeps in the metadata, and the permissions for them. A queue is a topic with the
+//! queue group `sqs`, or a named queue, and an SNS topic is an exchange.
 //!
 //! Never: knows Amazon's limits, names or texts; the front does.
 
@@ -16,16 +16,17 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_metadata::{Access, SQS_GROUP};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use highwater_metadata::{Access, SQS_GROUP, Topic};
 pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SigningKey, SqsQueue};
-use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, TopicId, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, TopicPartition};
 
 pub use self::endpoints::{ENDPOINT, Endpoints, NewEndpoint, Standing};
 pub(crate) use self::endpoints::{is_of_endpoint, listed_arguments};
 pub use self::move_tasks::{NO_SOURCE, NO_TARGET};
-pub use self::store::NewRecord;
+pub use self::store::{NewRecord, Position};
 pub use self::topics::{Routed, SnsTopic, Subscription};
-use crate::queues::{Call, Counts, Worker};
+use crate::queues::{CALLS_MAX, Call, Counts, Reply, Worker};
 use crate::{ApiError, Result, Service};
 
 /// The operations of one request. `action` is their name in the audit.
@@ -37,6 +38,11 @@ impl SqsService {
     pub fn queue(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<SqsQueue>> {
         self.0.hold_access(action, &Access::topic(operation, name))?;
         Some(self.0.sqs_queue(name)?).filter(|queue| !queue.is_for_endpoint).ok_or_else(|| no_queue(name))
+    }
+
+    /// Returns the queue group of the named queue that a new queue with this name would share.
+    pub fn named_group(&self, name: &str) -> Option<String> {
+        Some(self.0.router.image().named_queue_for_sqs(name)?.group().to_owned())
     }
 
     /// Returns the sorted names of the selected queues that the client may see.
@@ -85,7 +91,7 @@ impl SqsService {
             };
             let purge = async {
                 let queue = self.0.sqs_queue(name)?;
-                self.0.sqs_worker(&queue)?.call(0, Call::Purge).await?;
+                call_all(&self.0.sqs_worker(&queue)?, || Call::Purge).await?;
                 match queue.is_fifo {
                     true => self.0.commit_sqs(&|image| changes::edited(image, name, &forget)).await?,
                     false => Ok(()),
@@ -101,33 +107,47 @@ impl Service {
         self.router.image().sqs_queue(name).cloned().ok_or_else(|| no_queue(name))
     }
 
-    /// Returns a queue if this node leads it.
-    pub(crate) fn led_sqs_queue(&self, topic: TopicId) -> Option<Arc<SqsQueue>> {
+    /// Returns the queue that SQS has defined on a partition, if this node leads that.
+    pub(crate) fn led_sqs_queue(&self, id: TopicPartition) -> Option<Arc<SqsQueue>> {
         let image = self.router.image();
-        let queue = image.sqs_queue_of_topic(topic).filter(|_| !image.is_on_standby(topic)).cloned()?;
-        self.router.open_partition(partition_of(&queue))?.leadership().serves_writes.then_some(queue)
+        let queue = image.sqs_queue_of_topic(id.topic).filter(|_| !image.is_on_standby(id.topic)).cloned()?;
+        self.router.open_partition(id)?.leadership().serves_writes.then_some(queue)
+    }
+
+    fn sqs_topic(&self, queue: &SqsQueue) -> Result<Arc<Topic>> {
+        self.router.image().topic_by_id(queue.topic).cloned().ok_or_else(|| no_queue(queue.name.as_str()))
     }
 
     fn sqs_worker(&self, queue: &SqsQueue) -> Result<Worker> {
-        of_queue(Worker::new(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?, queue)
+        let topic = self.sqs_topic(queue)?;
+        of_queue(Worker::new(self, topic.name.as_str(), queue.group(), SQS_GROUP, None)?, queue)
     }
 
-    /// Like every call to the leader, this first brings the queue group up to date.
+    /// Like every call to a leader, this first brings the queue group up to date.
     pub(crate) async fn sqs_counts(&self, queue: &SqsQueue) -> Result<Counts> {
-        let observer = of_queue(Worker::observer(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?, queue)?;
-        Ok(observer.call(0, Call::Count).await?.counts.unwrap_or_default())
+        let topic = self.sqs_topic(queue)?;
+        let observer = of_queue(Worker::observer(self, topic.name.as_str(), queue.group(), SQS_GROUP, None)?, queue)?;
+        let mut sum = Counts::default();
+        for part in call_all(&observer, || Call::Count).await?.into_iter().filter_map(|reply| reply.counts) {
+            sum.visible += part.visible;
+            sum.in_flight += part.in_flight;
+            sum.delayed += part.delayed;
+        }
+        Ok(sum)
     }
 }
 
-/// Fails if the name of the queue belongs to a later topic.
+/// Makes a call in every partition of a queue.
+fn call_all(worker: &Worker, call: fn() -> Call) -> BoxFuture<'_, Result<Vec<Reply>>> {
+    let calls = stream::iter(0..worker.topic.partition_count()).map(move |partition| worker.call(partition, call()));
+    Box::pin(calls.buffered(CALLS_MAX).try_collect())
+}
+
+/// Fails if the name of the queue's topic belongs to a later one.
 fn of_queue(worker: Worker, queue: &SqsQueue) -> Result<Worker> {
     if worker.topic.id == queue.topic { Ok(worker) } else { Err(no_queue(queue.name.as_str())) }
 }
 
 fn no_queue(name: &str) -> ApiError {
     ApiError::new(ErrorCode::UnknownTopic, format!("there is no SQS queue '{name}'"))
-}
-
-pub(crate) fn partition_of(queue: &SqsQueue) -> TopicPartition {
-    TopicPartition { topic: queue.topic, partition: PartitionId::new(0) }
 }

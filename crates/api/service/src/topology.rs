@@ -24,7 +24,7 @@ use highwater_routing::topology::{
     Topology, VhostSettings, no_exchange, no_queue,
 };
 pub use highwater_routing::topology::{DeclareExchange, DeclareQueue};
-use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
+use highwater_types::{Operation, TopicName};
 
 pub(crate) use self::owners::Owners;
 use crate::ApiError;
@@ -91,9 +91,13 @@ impl VirtualHost {
         if declare.is_passive {
             return Ok((self.queue_for("declare_queue", Operation::Describe, &declare.name)?, false));
         }
-        let Reply::Queue { queue, is_new } =
-            self.submit(self.queue_request(self.service.router.image().topology(), declare)?).await?
-        else {
+        let request = self.queue_request(self.service.router.image().topology(), declare)?;
+        if let Request::DeclareQueue { queue, may_adopt: true } = &request
+            && let Some(topic) = queue.attached_to()
+        {
+            Box::pin(self.service.check_no_share_group(topic, queue.group())).await?;
+        }
+        let Reply::Queue { queue, is_new } = self.submit(request).await? else {
             return Err(ApiError::from(ControllerError::WrongReply).into());
         };
         Ok((queue, is_new))
@@ -101,7 +105,7 @@ impl VirtualHost {
 
     pub(crate) async fn until_led(&self, queue: &Queue) {
         if let Some(topic) = queue.topic() {
-            self.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+            self.service.until_led(self.service.partitions_of_topic(topic)).await;
         }
     }
 
@@ -114,13 +118,19 @@ impl VirtualHost {
         let id = QueueId::from_bytes(self.service.clock.unique_id().into_bytes());
         let by = self.connection.unwrap_or_else(|| self.service.new_connection_id());
         let queue = Arc::new(topology.with_default_kind(&self.name, declare).into_queue(&self.name, id, by)?);
-        let may_adopt = self.of_adoption(&queue).all(|need| self.may(Some(need)));
+        let may_adopt = self.of_adoption(&queue).into_iter().all(|need| self.may(Some(need)));
         Ok(Request::DeclareQueue { queue, may_adopt })
     }
 
     /// Deletes a queue with its messages and bindings, whether it is in use or not.
-    pub(crate) fn remove_queue(&self, queue: &Queue) -> BoxFuture<'_, Result<()>> {
-        self.change(Request::DeleteQueues { ids: vec![queue.id] })
+    pub(crate) fn remove_queue<'a>(&'a self, queue: &'a Queue) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.change(Request::DeleteQueues { ids: vec![queue.id] }).await?;
+            if let (Some(topic), Some(group)) = (queue.topic(), &queue.other_group) {
+                self.service.delete_group_of_queue(topic, group).await;
+            }
+            Ok(())
+        })
     }
 
     /// Creates a binding, unless it exists.

@@ -57,7 +57,9 @@ impl Service {
     /// Returns `None` if the client may set any header. Whoever may alter the cluster can log in as any user anyway.
     fn guard_of(&self, topic: &Arc<Topic>) -> Option<Guard> {
         let (user, image) = (self.login().name()?, self.router.image());
-        let (is_sqs, named) = (image.sqs_queue_of_topic(topic.id).is_some(), image.topology().queue_of_topic(topic.id));
+        let named = image.topology().queue_of_topic(topic.id).or_else(|| image.topology().queues_on(topic.id).next());
+        let is_sqs = image.sqs_queue_of_topic(topic.id).is_some()
+            || image.topology().queues_on(topic.id).any(|queue| image.sqs_queue_of(queue).is_some());
         ((is_sqs || named.is_some()) && !self.may(&Access::cluster(Operation::Alter))).then(|| Guard {
             user: user.to_owned(),
             topic: Arc::clone(topic),

@@ -1,8 +1,9 @@
-//! `highwater queue set|work|peek|stats|list|replay|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
+//! `highwater queue create|set|work|peek|stats|list|replay|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
 //!
-//! Owns: the subcommands, and the code of those that need only one request. `set`, `work`, `peek`, `stats` and `list`
+//! Owns: the subcommands, and the code of those that need only one request. The others
 //! have their own files.
 
+mod create;
 pub(crate) mod list;
 mod name;
 mod peek;
@@ -30,6 +31,8 @@ use crate::topic_arg::TopicArg;
 /// The subcommands of `highwater queue`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueVerb {
+    /// Give a topic a named queue, for the workers of AMQP, SQS and all other protocols
+    Create(Box<create::CreateArgs>),
     /// Create a queue group of a topic, or change its settings
     Set(Box<set::SetArgs>),
     /// Run a command for each message
@@ -140,6 +143,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
     let client = connect.client().await?;
     let admin = client.admin();
     match verb {
+        QueueVerb::Create(args) => create::run(&admin, *args).await,
         QueueVerb::Set(args) => set::run(&admin, *args).await,
         QueueVerb::Work(args) => work::run(&client, args).await,
         QueueVerb::Peek(args) => peek::run(&admin, args).await,

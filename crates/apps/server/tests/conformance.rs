@@ -25,6 +25,7 @@ mod queue_groups;
 mod random;
 mod random_deletions;
 mod selections;
+mod shared_queues;
 mod spans;
 mod sqs_queues;
 mod streams;

@@ -6,5 +6,6 @@ mod harness;
 mod headers;
 mod matching;
 mod quotas;
+mod spread_consumers;
 mod stored;
 mod waiting;

@@ -8150,7 +8150,7 @@ pub struct QueueListing {
     /// The name by which its clients know it: that of the AMQP or SQS queue, or else that of the group.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
-    /// "amqp", "sqs", "redis" or "highwater".
+    /// "amqp", "sqs", "attached", "redis" or "highwater".
     #[prost(string, tag = "4")]
     pub kind: ::prost::alloc::string::String,
     /// The virtual host of an AMQP queue.

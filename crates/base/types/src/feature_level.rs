@@ -27,6 +27,7 @@
 //! | 22 | permissions as regular expressions, limits of users and virtual hosts |
 //! | 23 | the state of consumers in mirrors and standbys |
 //! | 24 | reading and extending a lock, and listing and removing the members of a sorted set |
+//! | 25 | named queues on any topic, with several partitions, and for the workers of both AMQP and SQS |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -91,7 +92,9 @@ impl FeatureLevel {
     pub const MIRRORED_CONSUMERS: Self = Self::new(23);
     /// The calls that read and extend a lock, and list and remove the members of a sorted set. Nothing new is stored.
     pub const READABLE_VALUES: Self = Self::new(24);
+    /// Named queues on any topic, with several partitions, and for the workers of both AMQP and SQS.
+    pub const SHARED_QUEUES: Self = Self::new(25);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::READABLE_VALUES;
+    pub const NEWEST: Self = Self::SHARED_QUEUES;
 }

@@ -138,7 +138,7 @@ impl MetadataImage {
     /// Returns whether the rules allow something to a user at this address.
     pub fn allows(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         if self.has_permission(user, from, access) {
-            return true;
+            return self.access_to_records(access).is_none_or(|of_topic| self.has_permission(user, from, &of_topic));
         }
         // As in Kafka, some operations follow from others on other resources.
         match (access.operation, access.resource) {
@@ -148,6 +148,21 @@ impl MetadataImage {
             (Operation::IdempotentWrite, ResourceKind::Cluster) => self.may_write_anywhere(user, from),
             _ => false,
         }
+    }
+
+    /// Returns what it also takes to read from an attached queue or to write to it, because its messages are the records
+    /// of a topic with rules of its own.
+    pub fn access_to_records(&self, access: &Access<'_>) -> Option<Access<'_>> {
+        let moves_records = matches!(access.operation, Operation::Read | Operation::Write);
+        if !moves_records
+            || access.resource != ResourceKind::Topic
+            || access.is_prefix
+            || access.thing == Thing::Unbound
+        {
+            return None;
+        }
+        let topic = self.topology().queue(DEFAULT_VHOST, &access.name)?.attached_to()?;
+        Some(Access::topic(access.operation, topic))
     }
 
     /// Returns whether a rule denies something that needs no rule to be allowed.

@@ -16,6 +16,7 @@ mod nodes;
 mod quotas;
 mod restore;
 mod shares;
+mod sharing;
 mod sqs;
 mod streams;
 mod subscriptions;

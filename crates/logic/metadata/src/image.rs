@@ -268,7 +268,7 @@ impl MetadataImage {
     }
 
     /// Does the same for a text that need not be a valid name.
-    pub(crate) fn topic_named(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn topic_named(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
@@ -422,8 +422,8 @@ impl MetadataImage {
             self.by_id.remove_mut(&topic.id);
             self.topics.remove_mut(&topic.name);
             self.count_holdings(&topic, Holdings::remove);
+            self.remove_sqs_queues(&topic);
             self.topology.remove_topic(topic.id, &topic.name);
-            self.sqs_queues.remove_mut(topic.name.as_str());
         }
     }
 

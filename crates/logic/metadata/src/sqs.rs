@@ -4,19 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_routing::topology::Binding;
+pub use highwater_routing::topology::SQS_GROUP;
+use highwater_routing::topology::{Binding, QUEUE_GROUP};
 use highwater_types::{Timestamp, TopicId, TopicName, codes, message, oneof};
 
 use crate::Webhook;
 
-/// The queue group of an SQS queue's topic.
-pub const SQS_GROUP: &str = "sqs";
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqsQueue {
-    /// The topic with its messages, which has one partition.
+    /// The topic with its messages.
     pub topic: TopicId,
-    /// The name of both the queue and the topic.
+    /// The name of the queue. Its topic has the same one, unless the queue is attached to that.
     pub name: TopicName,
     /// `true` if the topic existed before the queue, and so outlives it.
     pub is_adopted: bool,
@@ -56,6 +54,12 @@ pub struct SqsQueue {
     pub purges: u64,
     /// In a standby: the topic that the queue had in its first cluster.
     pub first_topic: Option<TopicId>,
+    /// Set if these are only the attributes with which SQS's clients use the named queue that has this name and this
+    /// queue group. That queue decides about retention, order and dead letters. Needs feature level 25, as does the next
+    /// field.
+    pub named_group: Option<String>,
+    /// The number of partitions with which its own topic was created, if the client has chosen that.
+    pub initial_partitions: Option<u32>,
 }
 
 message! {
@@ -63,7 +67,7 @@ message! {
         topic = 1, name = 2, is_adopted = 3, version = 4, created_at = 5, modified_at = 6, is_fifo = 7,
         visibility_s = 8, delay_s = 9, wait_s = 10, retention_s = 11, message_bytes_max = 12, deduplicates_content = 13,
         deduplicates_by_group = 14, redrive = 15, other_attributes = 16, tags = 17, move_tasks = 18,
-        is_for_endpoint = 19, purges = 20, first_topic = 21,
+        is_for_endpoint = 19, purges = 20, first_topic = 21, named_group = 22, initial_partitions = 23,
     }
 }
 
@@ -97,6 +101,31 @@ impl SqsQueue {
             is_for_endpoint: false,
             purges: 0,
             first_topic: None,
+            named_group: None,
+            initial_partitions: None,
+        }
+    }
+
+    /// Returns the queue group that holds its state.
+    pub fn group(&self) -> &str {
+        self.named_group.as_deref().unwrap_or(SQS_GROUP)
+    }
+
+    /// Returns whether it is one of any number of queues on its topic.
+    pub fn is_attached(&self) -> bool {
+        self.named_group.as_deref().is_some_and(|group| group != QUEUE_GROUP)
+    }
+
+    /// Returns what only works if one node sees all its messages.
+    pub fn setting_for_one_partition(&self) -> Option<&'static str> {
+        if self.is_fifo && !self.deduplicates_by_group {
+            Some("the DeduplicationScope 'queue'")
+        } else if self.active_move_task().is_some() {
+            Some("a task that moves its messages")
+        } else if self.is_for_endpoint {
+            Some("the subscription of an HTTP endpoint")
+        } else {
+            None
         }
     }
 

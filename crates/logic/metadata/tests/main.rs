@@ -14,6 +14,7 @@ mod mirrors;
 mod permissions;
 mod restore;
 mod shares;
+mod sharing;
 mod sqs;
 mod tiering;
 mod topics_doc;

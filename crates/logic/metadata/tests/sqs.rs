@@ -56,8 +56,8 @@ fn a_queue_and_its_own_topic_come_and_go_together() {
     let mut cluster = cluster_after([create("jobs", false)]);
     assert!(cluster.settings("jobs").contains("retention.queues=ack:sqs"));
     cluster.refuses(create("jobs", true), "outdated");
-    cluster.refuses(grow("jobs"), "needs exactly one partition");
-    cluster.refuses(amqp_queue("jobs"), "holds an SQS queue");
+    cluster.refuses(grow("jobs"), "more than one partition needs feature level 25");
+    cluster.refuses(amqp_queue("jobs"), "sharing an SQS queue needs feature level 25");
     let (deletion, change) = (delete(&cluster), replace(&cluster, start_task));
     cluster.run(deletion.clone()).unwrap();
     assert_eq!(topics_and_queues(&cluster), [0, 0]);

@@ -72,7 +72,7 @@ impl Cluster {
         check_list(fixture, &parts, Clone::clone, |bytes| Ok(bytes.to_vec().into()));
     }
 
-    fn delete_queues(&mut self) {
+    pub(super) fn delete_queues(&mut self) {
         let ids = self.image.topology().queues().map(|queue| queue.id).collect();
         self.run(Command::Topology(Request::DeleteQueues { ids })).unwrap();
     }
@@ -143,7 +143,7 @@ fn a_durable_queue_comes_and_goes_with_its_topic() {
     let mut cluster = Cluster::after([queue("jobs"), queue("jobs"), of_type("stream", "events", a_day())]);
     assert!(cluster.settings("jobs").ends_with("retention.ms=-1 retention.queues=ack:amqp segment.bytes=16777216"));
     assert!(cluster.settings("events").ends_with("retention.bytes=5000 retention.ms=86400000"));
-    cluster.refuses(grow("jobs"), "exactly one partition");
+    cluster.refuses(grow("jobs"), "more than one partition needs feature level 25");
     cluster.run(grow("events")).unwrap();
     cluster.delete_queues();
     assert_eq!(cluster.counts(), [0, 0, 0]);
@@ -153,7 +153,7 @@ fn a_durable_queue_comes_and_goes_with_its_topic() {
 fn an_adopted_topic_is_neither_changed_nor_deleted() {
     let mut cluster = Cluster::after([topic("one", 1), topic("three", 3)]);
     cluster.refuses(declare("/", durable("one"), false), "no permission");
-    cluster.refuses(queue("three"), "has 3 partitions");
+    cluster.refuses(queue("three"), "more than one partition needs feature level 25");
     cluster.refuses(of_type("stream", "three", a_day()), "keeps its settings");
     cluster.run(queue("one")).unwrap();
     cluster.run(of_type("stream", "three", Table::default())).unwrap();

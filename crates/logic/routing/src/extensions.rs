@@ -22,6 +22,10 @@ pub const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 pub const CONSUMER_PRIORITY: &str = "x-priority";
 /// The argument with the [`QueueKind`](crate::topology::QueueKind).
 pub const QUEUE_TYPE: &str = "x-queue-type";
+/// The argument with the existing topic to which a new queue is attached.
+pub const QUEUE_TOPIC: &str = "x-highwater-topic";
+/// The argument with the number of partitions with which the topic of a new queue is created.
+pub const INITIAL_PARTITIONS: &str = "x-initial-partitions";
 /// The release of RabbitMQ whose behaviour is followed. Clients and tools choose their requests by it.
 pub const RABBITMQ_VERSION: &str = "4.3.5";
 /// The header with further routing keys that no consumer sees.

@@ -22,6 +22,7 @@ mod policy;
 mod queue;
 mod request;
 mod route;
+mod sharing;
 mod subscription;
 #[cfg(test)]
 mod tests;
@@ -58,6 +59,9 @@ pub const DEFAULT_VHOST: &str = "/";
 /// The queue group that holds the state of a durable queue in its topic.
 pub const QUEUE_GROUP: &str = "amqp";
 
+/// The same for a queue that SQS has defined.
+pub const SQS_GROUP: &str = "sqs";
+
 /// The prefix of the names that only the server gives.
 pub const RESERVED_PREFIX: &str = "amq.";
 
@@ -66,7 +70,8 @@ pub const RESERVED_PREFIX: &str = "amq.";
 pub struct Topology {
     vhosts: Map<String, Vhost>,
     queues: Map<QueueId, Arc<Queue>>,
-    by_topic: Map<TopicId, Arc<Queue>>,
+    /// The durable queues of each topic, by their queue groups.
+    by_topic: Map<TopicId, Map<String, Arc<Queue>>>,
     in_memory: Map<(NodeId, Option<ConnectionId>, QueueId), Arc<Queue>>,
 }
 
@@ -100,9 +105,19 @@ impl Topology {
         self.queues.get(&id)
     }
 
-    /// Returns the queue whose messages are those of a topic.
+    /// Returns the queue or stream that has created or adopted a topic.
     pub fn queue_of_topic(&self, topic: TopicId) -> Option<&Arc<Queue>> {
-        self.by_topic.get(&topic)
+        self.queue_at(topic, QUEUE_GROUP)
+    }
+
+    /// Returns the queue whose state is in a queue group of a topic.
+    pub fn queue_at(&self, topic: TopicId, group: &str) -> Option<&Arc<Queue>> {
+        self.by_topic.get(&topic)?.get(group)
+    }
+
+    /// Returns all queues whose messages are those of a topic, sorted by queue group.
+    pub fn queues_on(&self, topic: TopicId) -> impl Iterator<Item = &Arc<Queue>> {
+        self.by_topic.get(&topic).into_iter().flat_map(Map::values)
     }
 
     /// Returns all queues, sorted by virtual host and name.

@@ -73,6 +73,7 @@ impl Service {
         let is_visible = self.may(&Access::topic(Operation::Describe, topic.name.as_str())) && self.sees_group(group);
         let declared = if is_consumer { None } else { Declared::of(image, topic.id, group) };
         is_visible.then(|| match declared {
+            Some(Declared::Amqp(queue)) if queue.is_attached() => name,
             Some(Declared::Amqp(queue)) => format!("AMQP {queue} ({name})"),
             Some(Declared::Sqs(queue)) => format!("SQS queue '{}' ({name})", queue.name.as_str()),
             None => name,

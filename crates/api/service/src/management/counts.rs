@@ -7,7 +7,6 @@ use futures_util::stream::{self, StreamExt as _};
 use highwater_metadata::{Access, Thing};
 use highwater_proto::v1;
 use highwater_routing::refusal::RefusalKind;
-use highwater_routing::topology::QUEUE_GROUP;
 use highwater_types::Operation;
 
 use crate::{Result, Service};
@@ -64,14 +63,17 @@ impl Service {
                 *consumers.entry((connection.vhost.clone(), consumer.queue)).or_default() += 1;
             }
         }
+        let image = self.router.image();
         for queue in queues {
+            let Some(declared) = image.topology().queue(&queue.vhost, &queue.name) else { continue };
             let topic = summary.topics.get_key_value(queue.topic()).filter(|(_, topic)| topic.leaderless == 0);
             let seeing = |name| Access { thing: Thing::Queue, ..Access::topic(Operation::Describe, name) };
             let Some((name, topic)) = topic.filter(|(name, _)| self.may(&seeing(name.as_str()))) else {
                 continue;
             };
             // A stream has no queue group, and a queue gets it when it is first used.
-            let group = summary.queues.get(&(name.clone(), QUEUE_GROUP.to_owned())).filter(|_| queue.kind != "stream");
+            let group =
+                summary.queues.get(&(name.clone(), declared.group().to_owned())).filter(|_| queue.kind != "stream");
             let (ready, unacked) = group.map_or((topic.records, 0), |group| (group.due(), group.leased));
             let consumers = consumers.get(&(queue.vhost.clone(), queue.name.clone())).copied().unwrap_or(0);
             queue.counts = Some(v1::NamedQueueCounts { ready, unacked, consumers, traffic: None });

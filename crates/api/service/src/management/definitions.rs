@@ -9,7 +9,7 @@ use futures_util::stream::{self, StreamExt as _};
 use highwater_metadata::{MetadataImage, Reply};
 use highwater_proto::v1::{self, ImportDefinitionsRequest, ImportDefinitionsResponse};
 use highwater_routing::topology::{DeclareQueue, QueueKind, Request, VhostSettings};
-use highwater_types::{FeatureLevel, PartitionId, TopicPartition};
+use highwater_types::FeatureLevel;
 
 use self::accounts::Accounts;
 use super::ListRoom;
@@ -142,10 +142,8 @@ fn together<'a, T: Send + 'a>(
 
 /// Makes a change. Waits for the topic of a new queue, so that all queues work when the import is answered.
 async fn carry_out((host, request): Step) -> Result<()> {
-    if let Reply::Queue { queue, .. } = host.submit(request).await?
-        && let Some(topic) = queue.topic()
-    {
-        host.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+    if let Reply::Queue { queue, .. } = host.submit(request).await? {
+        host.until_led(&queue).await;
     }
     Ok(())
 }

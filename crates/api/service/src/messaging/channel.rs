@@ -8,6 +8,7 @@ mod consume;
 mod deliveries;
 mod publish;
 mod replies;
+mod spread;
 mod streams;
 mod timeouts;
 mod transaction;
@@ -31,6 +32,7 @@ use self::consume::Consumer;
 use self::deliveries::Deliveries;
 pub use self::deliveries::{Delivery, Settlement};
 pub use self::publish::Publish;
+use self::spread::Spread;
 use self::streams::StreamConsumer;
 use self::timeouts::Timeouts;
 use self::transaction::Transaction;
@@ -86,6 +88,11 @@ pub struct Channel {
     consumers: BTreeMap<ConsumerId, Consumer>,
     last_consumer: ConsumerId,
     streams: VecDeque<StreamConsumer>,
+    spread: Spread,
+    /// Selects the partition of a queue for the next publication. It begins at random.
+    publish_turn: u64,
+    /// The same for the next message that is fetched.
+    get_turn: u64,
     deliveries: Deliveries,
     timeouts: Timeouts,
     /// For the next message that is passed on.
@@ -105,6 +112,9 @@ impl Channel {
         let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
         Self {
             memory: Reservation::of(service.holder().map(|_| service.budget(Budget::UnsentMessages))),
+            spread: Spread::default(),
+            publish_turn: links.owner,
+            get_turn: links.owner,
             connection,
             service,
             info,
@@ -215,12 +225,19 @@ impl Channel {
     }
 
     fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.poll_timeouts(context).is_ready() { Poll::Ready(()) } else { self.links.poll_progress(context) }
+        if self.poll_timeouts(context).is_ready() || self.poll_review(context).is_ready() {
+            return Poll::Ready(());
+        }
+        self.links.poll_progress(context)
     }
 
     fn event(&mut self, context: &mut Context<'_>) -> Option<Event> {
         self.take_reports();
-        self.events.pop_front().or_else(|| self.next_delivery(context))
+        let event = self.events.pop_front().or_else(|| self.next_delivery(context));
+        if event.is_none() {
+            self.grant_credit();
+        }
+        event
     }
 
     /// Fails if the client is about to be told that the channel cannot go on.
@@ -237,6 +254,7 @@ impl Channel {
             match report {
                 Report::Stored(sequences, outcome) => self.confirms.note(&sequences, &outcome),
                 Report::Delivered(address, item) => self.arrive(address, item),
+                Report::Partitions(address, count) => self.spread_consumers(address, count),
                 Report::Failed(refusal) => self.events.push_back(Event::Failed(refusal)),
                 Report::Cancelled(id) => {
                     let ended = self.remove_consumer(id);

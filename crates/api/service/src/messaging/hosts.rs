@@ -28,17 +28,17 @@ use tokio::time::{sleep, timeout};
 use self::attached::Attached;
 pub(super) use self::full_queues::FullQueues;
 use self::queue::QueueHost;
+use super::locked;
 use super::mailbox::Mailbox;
 use super::protocol::{Address, Inbound, turn_away};
-use super::{QUEUE_GROUP, locked};
 use crate::queues::{Declared, LocalQueue};
 use crate::service::Service;
 use crate::{ApiError, Budget, Result};
 
 /// The interval at which queues are checked for work that no channel has announced, such as records of other protocols.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// With more queues than this, the checks are spaced out, so that they do not keep an idle node busy.
-const QUEUES_PER_INTERVAL: u32 = 2_000;
+/// With more partitions of queues than this, the checks are spaced out, so that they do not keep an idle node busy.
+const PARTITIONS_PER_INTERVAL: u32 = 2_000;
 /// The least time between two searches for deleted queues.
 const CHANGE_PAUSE: Duration = Duration::from_millis(20);
 /// A search visits every running host, so with more hosts than this the pause grows.
@@ -101,7 +101,7 @@ impl Service {
         if let Some(ended) = scope.run(self.host(address, replies, links)).await {
             return ended;
         }
-        if let Address::Queue { id } = address
+        if let Address::Queue { id, .. } = address
             && let Some(queue) = self.router.image().topology().queue_by_id(id)
             && queue.topic().is_none()
         {
@@ -112,14 +112,14 @@ impl Service {
     }
 
     async fn host(&self, address: Address, replies: Option<Arc<Queue>>, links: &mut Attached) -> Result<()> {
-        let queue = match address {
+        let (queue, partition) = match address {
             Address::Partition { id } => return Box::pin(partition::serve(self, id, links)).await,
-            Address::Queue { id } => self.router.image().topology().queue_by_id(id).cloned(),
-            Address::Replies { .. } => replies,
+            Address::Queue { id, partition } => (self.router.image().topology().queue_by_id(id).cloned(), partition),
+            Address::Replies { .. } => (replies, PartitionId::new(0)),
         };
         let queue = queue.ok_or_else(not_here)?;
         planted::pass(Site::Host, &queue.name);
-        Box::pin(QueueHost::open(self, queue, links)).await?.run().await
+        Box::pin(QueueHost::open(self, queue, partition, links)).await?.run().await
     }
 
     /// Starts the hosts that have work without a client, and stops those of deleted queues.
@@ -131,16 +131,16 @@ impl Service {
                 image = self.announce_changes(&image);
             }
             if self.clock.instant() >= check_at {
-                let mut count = 0;
-                for queue in image.topology().queues() {
+                let mut partitions = 0;
+                for (number, queue) in (0..).zip(image.topology().queues()) {
                     // A queue without rules needs a host only to finish an interrupted declaration, so these take turns.
-                    let is_due = has_rules(queue) || queue.options.expires_ms.is_some() || count % intervals == round;
-                    if is_due && self.needs_host(queue) {
-                        self.start_host(Address::Queue { id: queue.id }, None, None);
+                    let is_due = has_rules(queue) || queue.options.expires_ms.is_some() || number % intervals == round;
+                    if is_due {
+                        self.start_needed_hosts(&image, queue);
                     }
-                    count += 1;
+                    partitions += image.partition_count_of(queue);
                 }
-                intervals = 1 + count / QUEUES_PER_INTERVAL;
+                intervals = 1 + partitions / PARTITIONS_PER_INTERVAL;
                 (check_at, round) = (self.clock.instant() + CHECK_INTERVAL * intervals, (round + 1) % intervals);
             }
             let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
@@ -149,23 +149,32 @@ impl Service {
         }
     }
 
-    /// Tells hosts that their queues are deleted, or have other options than `before`. Returns the metadata that it has used.
+    fn start_needed_hosts(&self, image: &MetadataImage, queue: &Arc<Queue>) {
+        for partition in 0..image.partition_count_of(queue) {
+            if self.needs_host(queue, PartitionId::new(partition)) {
+                self.start_host(Address::of(queue.id, partition), None, None);
+            }
+        }
+    }
+
+    /// Tells hosts that their queues are deleted, or have other options or partitions than `before`. Returns the metadata that it has used.
     fn announce_changes(&self, before: &MetadataImage) -> Arc<MetadataImage> {
         // The lock comes first, so that no host is newer than the image.
         let (hosts, image) = (locked(&self.messaging.hosts.0), self.router.image());
         for (address, mailbox) in hosts.iter() {
-            let Address::Queue { id } = address else { continue };
+            let Address::Queue { id, .. } = address else { continue };
             match (image.topology().queue_by_id(*id), before.topology().queue_by_id(*id)) {
                 (None, _) => mailbox.push(Inbound::Stop),
-                (Some(now), Some(old)) if Arc::ptr_eq(now, old) => {}
+                (Some(now), Some(old))
+                    if Arc::ptr_eq(now, old) && image.partition_count_of(now) == before.partition_count_of(old) => {}
                 (Some(_), _) => mailbox.push(Inbound::Wake),
             }
         }
         image
     }
 
-    /// Returns whether a queue of this node has to be looked after even if no channel uses it.
-    fn needs_host(&self, queue: &Arc<Queue>) -> bool {
+    /// Returns whether a partition of a queue of this node has to be looked after even if no channel uses it.
+    fn needs_host(&self, queue: &Arc<Queue>, partition: PartitionId) -> bool {
         let options = &queue.options;
         let topic = match queue.home {
             Home::Memory { node, .. } => return node == self.router.node() && options.expires_ms.is_some(),
@@ -174,18 +183,19 @@ impl Service {
             }
             Home::Topic(topic) => topic,
         };
-        let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
+        let handle = self.router.open_partition(TopicPartition { topic, partition });
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
-        handle.scope().call(|| has_work(queue, handle.clone())).unwrap_or(false)
+        handle.scope().call(|| has_work(&self.router.image(), queue, handle.clone())).unwrap_or(false)
     }
 }
 
-fn has_work(queue: &Arc<Queue>, handle: PartitionHandle) -> bool {
+fn has_work(image: &MetadataImage, queue: &Arc<Queue>, handle: PartitionHandle) -> bool {
+    let Some(declared) = Declared::of_named(image, queue) else { return false };
     let end = handle.last_stable();
-    let Ok(local) = LocalQueue::of_node(handle, QUEUE_GROUP) else { return false };
+    let Ok(local) = LocalQueue::of_node(handle, queue.group()) else { return false };
     queue.options.expires_ms.is_some()
         || local.start().is_none_or(|start| has_rules(queue) && start < end)
-        || local.config().is_some_and(|now| Declared::Amqp(Arc::clone(queue)).config(Some(now)) != now)
+        || local.config().is_some_and(|now| declared.config(image, Some(now)) != now)
 }
 
 fn has_rules(queue: &Queue) -> bool {

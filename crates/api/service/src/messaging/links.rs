@@ -21,7 +21,7 @@ use self::locate::Location;
 use super::mailbox::Mailbox;
 use super::protocol::{
     Address, Answer, Attach, Call, ConsumerId, Inbound, Item, LinkId, Lost, Notice, Publication, Request, Sink, Stored,
-    Verdict,
+    Subscription, Verdict,
 };
 use super::{Blocked, Blocking, Result, folded};
 use crate::service::Service;
@@ -43,6 +43,8 @@ pub(crate) enum Report {
     Stored(Vec<u64>, Stored),
     Delivered(Address, Item),
     Cancelled(ConsumerId),
+    /// The queue of this host has so many partitions.
+    Partitions(Address, u32),
     /// Something has happened that neither a confirm nor a nack can tell.
     Failed(Refusal),
 }
@@ -102,6 +104,21 @@ impl Links {
     pub(super) fn settle(&mut self, address: Address, verdict: Verdict, offsets: Vec<Offset>) {
         if self.links.get_mut(&address).is_some_and(|link| !link.settle(verdict, offsets)) {
             self.unsettled = Some(self.lost_messages(address));
+        }
+    }
+
+    /// Subscribes a consumer to a further partition of its queue, without waiting for that host.
+    pub(super) fn extend(&mut self, address: Address, subscription: Subscription) {
+        self.with_link(address, |link| link.extend(subscription));
+    }
+
+    pub(super) fn credit(&self, address: Address, consumer: ConsumerId) -> Option<usize> {
+        self.links.get(&address)?.credit(consumer)
+    }
+
+    pub(super) fn set_credit(&mut self, address: Address, consumer: ConsumerId, credit: Option<usize>) {
+        if let Some(link) = self.links.get_mut(&address) {
+            link.set_credit(consumer, credit);
         }
     }
 
@@ -286,6 +303,7 @@ impl Links {
                 Notice::HeldBack { reason } if link.is_publishing() => self.hold_back(address, &reason),
                 Notice::Delivered(item) => self.reports.push_back(Report::Delivered(address, item)),
                 Notice::Cancelled { consumer } => self.reports.push_back(Report::Cancelled(consumer)),
+                Notice::Partitions { count } => self.reports.push_back(Report::Partitions(address, count)),
                 Notice::Answer(answer) => self.answer = Some(Ok(Some(answer))),
                 Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
                 Notice::Detached { reason } => self.lost(address, &reason),

@@ -7,7 +7,7 @@ use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
-use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, QuotaKind, TopicPartition};
 
 use super::links::Links;
 use super::protocol::{Address, Answer, Call, Publication, Stamp, Stored, WhenFull};
@@ -38,10 +38,11 @@ impl VirtualHost {
     }
 
     /// Checks and routes a message of the client. Returns where it goes, and its delay.
-    pub(super) async fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, Delay)> {
+    pub(super) async fn route_publication(&self, message: &mut Message, turn: u64) -> Result<(Vec<Address>, Delay)> {
         self.check_publish(&message.exchange, &message.routing_key, message.properties.headers.as_ref())?;
         let routed =
-            route_message(self.service.router.image(), self.service.matching(), &self.name, message, false).await??;
+            route_message(self.service.router.image(), self.service.matching(), &self.name, message, false, turn)
+                .await??;
         // The host of an earlier release would show them to consumers.
         if message.has_hidden_keys() && !self.service.is_at(FeatureLevel::SEVENTEEN) {
             message.remove_hidden_keys();
@@ -51,8 +52,8 @@ impl VirtualHost {
 
     /// Publishes a message without a channel, and returns the outcome at each queue or topic that it is routed to.
     pub(crate) async fn publish(&self, mut message: Message) -> Result<Vec<Stored>> {
-        let (addresses, delay) = self.route_publication(&mut message).await?;
         let mut links = self.new_links();
+        let (addresses, delay) = self.route_publication(&mut message, links.owner).await?;
         self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
         let (message, count) = (Arc::new(message), addresses.len());
         let stamp = Stamp { id: (links.owner, 0), since: self.service.clock.now(), is_repeated: false };
@@ -78,7 +79,7 @@ impl VirtualHost {
             let (queue, is_new) = self.record_queue(request.clone()).await?;
             if is_new && queue.topic().is_none() {
                 if queue.options.expires_ms.is_some() {
-                    self.service.start_host(Address::Queue { id: queue.id }, None, None);
+                    self.service.start_host(Address::of(queue.id, 0), None, None);
                 }
                 return Ok((queue, QueueStatus::default()));
             }
@@ -105,7 +106,7 @@ impl VirtualHost {
 
     async fn status(&self, links: &mut Links, queue: &Queue, is_use: bool) -> Result<QueueStatus> {
         let Some(topic) = queue.topic().filter(|_| queue.options.kind == QueueKind::Stream) else {
-            return Ok(call(links, queue, Call::Status { is_use }).await?.status);
+            return Ok(call_all(links, queue, Call::Status { is_use }).await?.status);
         };
         let (found, mut sum) = (self.service.router.image().topic_by_id(topic).cloned(), QueueStatus::default());
         for (partition, _) in found.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.numbered_partitions() {
@@ -122,7 +123,7 @@ impl VirtualHost {
         // As in RabbitMQ, who may consume may purge. The audit records it as the deletion that it is.
         let grant =
             self.service.grant("purge_queue", self.queue_access(Operation::Delete, name).as_slice(), &String::new);
-        let purged = call(links, &queue, Call::Purge {}).await;
+        let purged = call_all(links, &queue, Call::Purge {}).await;
         let _recorded =
             grant.end(purged.as_ref().map_err(|refusal| ApiError::new(ErrorCode::OutcomeUnknown, &refusal.text)));
         Ok(purged?.status.ready)
@@ -149,7 +150,7 @@ impl VirtualHost {
                 return Err(obstacle.into());
             }
             let can_ask = queue.options.kind != QueueKind::Stream && self.service.is_at(FeatureLevel::DELETION_RULE);
-            if if_empty && can_ask && call(links, &queue, Call::CheckOthers {}).await?.is_refused {
+            if if_empty && can_ask && call_all(links, &queue, Call::CheckOthers {}).await?.is_refused {
                 return Err(Misuse::NotEmpty(&queue).into());
             }
             self.remove_queue(&queue).await.map(|()| status.ready)
@@ -159,10 +160,15 @@ impl VirtualHost {
 }
 
 impl Service {
-    /// Purges a queue, and returns the number of messages. A dry run counts only the dead letters among them.
-    pub(crate) async fn purge_at_host(&self, queue: &Queue, is_dry_run: bool) -> crate::Result<u64> {
+    /// Purges a partition of a queue, and returns the number of messages. A dry run counts only the dead letters among them.
+    pub(crate) async fn purge_at_host(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        is_dry_run: bool,
+    ) -> crate::Result<u64> {
         let request = if is_dry_run { Call::Status { is_use: false } } else { Call::Purge {} };
-        let answer = call(&mut Links::new(self.as_node(), String::new()), queue, request).await;
+        let answer = call(&mut Links::new(self.as_node(), String::new()), queue, partition.get(), request).await;
         let status = answer.map_err(|refusal| ApiError::new(ErrorCode::OutcomeUnknown, refusal.text))?.status;
         Ok(if is_dry_run { status.stalled } else { status.ready })
     }
@@ -180,14 +186,14 @@ impl Service {
 
     async fn await_host(&self, queue: &Queue) -> Result<()> {
         let mut links = Links::new(self.as_node(), String::new());
-        call(&mut links, queue, Call::Drain {}).await?;
+        call_all(&mut links, queue, Call::Drain {}).await?;
         if queue.options.dead_letter_exchange.is_none() {
             return Ok(());
         }
         // That call waits for a second at most, which is too short for many dead letters.
         let mut wait = DeadLetterWait::default();
         loop {
-            let status = call(&mut links, queue, Call::Status { is_use: false }).await?.status;
+            let status = call_all(&mut links, queue, Call::Status { is_use: false }).await?.status;
             if !wait.goes_on(status.dead.saturating_sub(status.stalled), &self.clock).await {
                 return Ok(());
             }
@@ -195,9 +201,21 @@ impl Service {
     }
 }
 
-/// Calls the host of a queue that is not a stream.
-pub(super) async fn call(links: &mut Links, queue: &Queue, call: Call) -> Result<Answer> {
-    links.call(Address::Queue { id: queue.id }, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))
+/// Calls the host of one partition of a queue that is not a stream.
+pub(super) async fn call(links: &mut Links, queue: &Queue, partition: u32, call: Call) -> Result<Answer> {
+    links.call(Address::of(queue.id, partition), call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))
+}
+
+/// Calls the hosts of all partitions, and adds up their answers.
+async fn call_all(links: &mut Links, queue: &Queue, request: Call) -> Result<Answer> {
+    let mut sum = Answer::default();
+    let partitions = links.service.router.image().partition_count_of(queue);
+    for partition in 0..partitions {
+        let answer = call(links, queue, partition, request).await?;
+        sum.status.add(&answer.status);
+        sum.is_refused |= answer.is_refused;
+    }
+    Ok(sum)
 }
 
 pub(super) fn check_not_stream<'a>(queue: &'a Queue, misuse: fn(&'a Queue) -> Misuse<'a>) -> Result<()> {

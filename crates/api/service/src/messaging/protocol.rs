@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_routing::message::Message;
-use highwater_routing::topology::QueueId;
-use highwater_types::{ErrorCode, NodeId, Offset, Timestamp, TopicPartition, UserName, codes, message, oneof};
+use highwater_routing::topology::{Queue, QueueId};
+use highwater_types::{
+    ErrorCode, NodeId, Offset, PartitionId, Timestamp, TopicPartition, UserName, codes, message, oneof,
+};
 
 use super::mailbox::Mailbox;
 use crate::ApiError;
@@ -27,21 +30,31 @@ pub(crate) const WINDOW_BYTES_FREE: usize = 4 << 10;
 /// What a host serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Address {
-    Queue {
-        id: QueueId,
-    },
+    /// A partition of a queue. Any but the first needs feature level 25.
+    Queue { id: QueueId, partition: PartitionId },
     /// A partition of a stream, or of a topic that is bound to an exchange.
-    Partition {
-        id: TopicPartition,
-    },
+    Partition { id: TopicPartition },
     /// The replies for one channel: a queue in memory that is not in the metadata.
-    Replies {
-        node: NodeId,
-        id: QueueId,
-    },
+    Replies { node: NodeId, id: QueueId },
 }
 
-oneof! { Address { Queue { id = 1 } = 1, Partition { id } = 2, Replies { node = 1, id = 2 } = 3 } }
+oneof! { Address { Queue { id = 1, partition = 2 } = 1, Partition { id } = 2, Replies { node = 1, id = 2 } = 3 } }
+
+impl Address {
+    pub(crate) const fn of(queue: QueueId, partition: u32) -> Self {
+        Self::Queue { id: queue, partition: PartitionId::new(partition) }
+    }
+
+    /// Returns the partition of a queue that has a turn. Consecutive turns go round all partitions.
+    pub(crate) fn in_turn(image: &MetadataImage, queue: &Queue, turn: u64) -> Self {
+        let partition = turn % u64::from(image.partition_count_of(queue));
+        Self::of(queue.id, u32::try_from(partition).unwrap_or(0))
+    }
+
+    pub(crate) const fn queue(self) -> Option<QueueId> {
+        if let Self::Queue { id, .. } = self { Some(id) } else { None }
+    }
+}
 
 /// From a link to a host.
 #[derive(Clone, Debug)]
@@ -72,13 +85,20 @@ pub(crate) enum Request {
     Cancel {
         consumer: ConsumerId,
     },
+    /// Extends a consumer to a further partition, without an answer (feature level 25, as is the next request).
+    Extend(Subscription),
+    /// Replaces the credit of a consumer.
+    Credit {
+        consumer: ConsumerId,
+        credit: Option<usize>,
+    },
 }
 
 oneof! {
     Request {
         Attach(attach) = 1, Publish(publication) = 2, Settle { verdict = 1, offsets = 2 } = 3, Flush {} = 4,
         Prefetch { count = 1 } = 5, Taken { bytes = 1 } = 6, Call(call) = 7, Detach {} = 8, Ask { call = 1, is_wait = 2 } = 9,
-        Cancel { consumer = 1 } = 10,
+        Cancel { consumer = 1 } = 10, Extend(subscription) = 11, Credit { consumer = 1, credit = 2 } = 12,
     }
 }
 
@@ -137,6 +157,13 @@ pub(crate) struct Stamp {
 
 message! { Stamp { id = 1, since = 2, is_repeated = 3 } }
 
+impl Stamp {
+    /// Returns a turn that is the same in each attempt, so that a repetition meets its original.
+    pub(crate) const fn turn(&self) -> u64 {
+        self.id.0.wrapping_add(self.id.1)
+    }
+}
+
 impl Publication {
     /// Returns the request for an attempt. All later ones are marked as repeated.
     pub(crate) fn attempt(&mut self) -> Self {
@@ -154,9 +181,11 @@ pub(crate) struct Subscription {
     pub(crate) priority: i64,
     /// The time of the subscription in milliseconds, by which every host finds the same single active consumer.
     pub(crate) since: i64,
+    /// How many more messages the host may deliver, if the channel shares the prefetch among several partitions.
+    pub(crate) credit: Option<usize>,
 }
 
-message! { Subscription { consumer = 1, needs_ack = 2, is_exclusive = 3, priority = 4, since = 5 } }
+message! { Subscription { consumer = 1, needs_ack = 2, is_exclusive = 3, priority = 4, since = 5, credit = 6 } }
 
 /// What becomes of a delivered message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -256,6 +285,24 @@ message! {
     }
 }
 
+impl QueueStatus {
+    /// Adds the counts of a further partition. Every consumer is subscribed to all of them.
+    pub(super) fn add(&mut self, part: &Self) {
+        self.ready += part.ready;
+        self.unacked += part.unacked;
+        self.dead += part.dead;
+        self.consumers = self.consumers.max(part.consumers);
+        self.published += part.published;
+        self.delivered += part.delivered;
+        self.acked += part.acked;
+        self.publish_rate += part.publish_rate;
+        self.deliver_rate += part.deliver_rate;
+        self.owes_dead_letters |= part.owes_dead_letters;
+        self.stalled += part.stalled;
+        self.delayed += part.delayed;
+    }
+}
+
 /// From a host to a link.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
@@ -288,6 +335,10 @@ pub(crate) enum Notice {
         reply: Bytes,
         error: Option<Proto<v1::Error>>,
     },
+    /// The queue has more than one partition (feature level 25). Only links with consumers are told.
+    Partitions {
+        count: u32,
+    },
 }
 
 oneof! {
@@ -295,7 +346,7 @@ oneof! {
         Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3,
         Settled { offsets = 1, lost = 2 } = 4, Answer(answer) = 5,
         Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7, Replied { reply = 1, error = 2 } = 8,
-        HeldBack { reason = 1 } = 9,
+        HeldBack { reason = 1 } = 9, Partitions { count = 1 } = 10,
     }
 }
 
@@ -393,7 +444,7 @@ pub(crate) enum Inbound {
     Ask(Request, Sink),
     /// The queue was deleted.
     Stop,
-    /// A policy has changed the options of the queue.
+    /// A policy has changed the options of the queue, or its topic has grown.
     Wake,
 }
 

@@ -84,6 +84,7 @@ oneof! {
 
 #[derive(Debug)]
 pub(crate) struct Take {
+    /// With 0, the call only asks for the messages of a request that is repeated.
     pub(super) max: usize,
     /// All that level 11 knows of the terms.
     pub(super) lease_ms: u64,
@@ -143,10 +144,6 @@ message! {
 }
 
 impl Reply {
-    pub(crate) fn stored_at(offsets: Vec<u64>) -> Self {
-        Self { offsets, ..Self::default() }
-    }
-
     /// Stands for the reply of a partition in an election. No leader sets both flags.
     pub(super) fn without_leader() -> Self {
         Self { is_drained: true, is_held_back: true, ..Self::default() }

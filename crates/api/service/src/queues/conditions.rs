@@ -11,6 +11,7 @@ use highwater_broker::queues::message_of;
 use highwater_groups::queue::lease_table::Holder;
 use highwater_groups::queue::{EntryState, GroupId, Queue};
 use highwater_proto::{methods, v1};
+use highwater_routing::topology::QUEUE_GROUP;
 use highwater_types::batch::Record;
 use highwater_types::{FeatureLevel, Offset, OffsetRange, Timestamp, TopicName, TopicPartition};
 
@@ -194,8 +195,8 @@ impl LedPartition {
         });
         let Ok((first_due, mut holders)) = look.await else { return (first, Vec::new()) };
         let borrowers = queues.activity().borrowers(group);
-        // The host of a named queue leases under the name of its group.
-        holders.retain(|holder| borrowers.is_empty() || holder.name != group.as_str());
+        // The host of a named queue leases under this name.
+        holders.retain(|holder| borrowers.is_empty() || holder.name != QUEUE_GROUP);
         holders.extend(borrowers);
         (if load.delayed > 0 { first_due } else { first }, holders)
     }

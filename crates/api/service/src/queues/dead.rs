@@ -23,14 +23,21 @@ use crate::{ApiError, Result, Service};
 /// A partition that may have dead letters of a queue.
 #[derive(Clone)]
 pub(super) struct Place {
-    /// Where to go on in it. The topic is empty for the queue's own one.
+    /// Where to go on in it. The topic is empty for the queue's own one, and is the name of an attached queue, because
+    /// several of those can have the same topic.
     pub(super) at: v1::DeadCursor,
     pub(super) topic: String,
+    pub(super) group: String,
     /// Selects them there.
     filter: v1::DeadFilter,
 }
 
 impl Place {
+    /// Returns the topic of a dead-letter queue, and nothing for the queue's own partitions.
+    fn other_topic(&self) -> String {
+        if self.at.topic.is_empty() { String::new() } else { self.topic.clone() }
+    }
+
     fn access(&self) -> Access<'_> {
         Access::topic(Operation::Read, &self.topic)
     }
@@ -55,6 +62,8 @@ impl Service {
 
     async fn list_places(&self, request: &v1::ListDeadRequest, places: Vec<Place>) -> Result<v1::ListDeadResponse> {
         let (max, mut all, mut bytes) = (messages_max(request.messages_max, request.with_records), Vec::new(), 0);
+        // The position behind each message.
+        let mut cursors = Vec::new();
         let list = |place: Place| async move { (self.list_place(request, &place).await, place) };
         let (mut parts, mut next, mut is_first) = (stream::iter(places).map(list).buffered(CALLS_MAX), None, true);
         while next.is_none()
@@ -77,26 +86,21 @@ impl Service {
                 .or(after_last)
                 .map(|offset| v1::DeadCursor { offset, ..place.at.clone() });
             bytes += part.messages.iter().map(prost::Message::encoded_len).sum::<usize>();
-            all.extend(part.messages.into_iter().map(|it| v1::DeadMessage { topic: place.at.topic.clone(), ..it }));
+            cursors.extend(part.messages.iter().map(|it| v1::DeadCursor { offset: it.offset + 1, ..place.at.clone() }));
+            all.extend(part.messages.into_iter().map(|it| v1::DeadMessage { topic: place.other_topic(), ..it }));
             is_first = false;
         }
         let Part { messages, has_more } = Part::of(all, max, false);
-        if let Some(v1::DeadMessage { topic, partition, offset, .. }) =
-            messages.last().filter(|_| has_more || bytes > ANSWER_BYTES)
-        {
-            next = Some(v1::DeadCursor {
-                topic: topic.clone(),
-                partition: *partition,
-                offset: offset + 1,
-                started_at_ms: 0,
-            });
+        if !messages.is_empty() && (has_more || bytes > ANSWER_BYTES) {
+            next = cursors.into_iter().nth(messages.len() - 1);
         }
         Ok(v1::ListDeadResponse { messages, has_more: next.is_some(), next })
     }
 
     async fn list_place(&self, request: &v1::ListDeadRequest, place: &Place) -> Result<v1::ListDeadResponse> {
         let (topic, filter) = (place.topic.clone(), Some(place.filter()));
-        let part = &v1::ListDeadRequest { topic, filter, from: None, ..request.clone() };
+        let group = place.group.clone();
+        let part = &v1::ListDeadRequest { topic, group, filter, from: None, ..request.clone() };
         let list = |led: LedPartition| async move { led.list_dead(self, part).await };
         self.at_partition(&part.topic, place.at.partition, methods::LIST_DEAD, part, list).await
     }
@@ -115,7 +119,7 @@ impl Service {
         let own =
             filter.partition.map_or(0..=count.saturating_sub(1), |partition| partition..=partition).map(|partition| {
                 let at = v1::DeadCursor { partition, ..Default::default() };
-                Place { at, topic: topic.to_owned(), filter: filter.clone() }
+                Place { at, topic: topic.to_owned(), group: group.to_owned(), filter: filter.clone() }
             });
         let mut places: Vec<Place> = own.collect();
         if !wanted.names_place() {
@@ -141,12 +145,21 @@ impl Service {
         if !can_follow || !["", queue.name()].contains(&&*filter.died_in) {
             return Vec::new();
         }
-        let place = |topic: &TopicName| Place {
-            at: v1::DeadCursor { topic: topic.to_string(), ..Default::default() },
-            topic: topic.to_string(),
-            filter: v1::DeadFilter { died_in: queue.name().to_owned(), ..filter.clone() },
-        };
-        queue.dead_letter_queues(&image).iter().filter_map(|target| target.topic(&image)).map(place).collect()
+        let filter = v1::DeadFilter { died_in: queue.name().to_owned(), ..filter.clone() };
+        let mut places = Vec::new();
+        for target in queue.dead_letter_queues(&image) {
+            let Some(topic) = target.topic(&image).and_then(|name| image.topic(name)) else { continue };
+            let name = if target.group() == target.name() { target.name() } else { topic.name.as_str() };
+            for partition in 0..topic.partition_count() {
+                places.push(Place {
+                    at: v1::DeadCursor { topic: name.to_owned(), partition, ..Default::default() },
+                    topic: topic.name.to_string(),
+                    group: target.group().to_owned(),
+                    filter: filter.clone(),
+                });
+            }
+        }
+        places
     }
 
     /// Refuses the answer that no dead letter matches, if they may lie where the client or this cluster cannot look, or if the filter names a
@@ -178,9 +191,9 @@ impl Service {
         let anywhere =
             v1::DeadFilter { start: None, end: None, offsets: Vec::new(), conditions: Vec::new(), ..filter.clone() };
         for place in self.dead_letter_places(topic, group, &anywhere) {
-            if self.may(&place.access()) && self.has_dead_letter(group, &place).await? {
+            if self.may(&place.access()) && self.has_dead_letter(&place).await? {
                 let origin = &place.filter.died_in;
-                let declared = self.declared(&place.topic, group);
+                let declared = self.declared(&place.topic, &place.group);
                 let holder = declared.as_ref().map_or(place.topic.as_str(), Declared::name);
                 return Err(ApiError::invalid(printable(&format!(
                     "dead letters of '{origin}' have moved to '{holder}', and have new offsets there; to select them by \
@@ -191,8 +204,8 @@ impl Service {
         Ok(())
     }
 
-    async fn has_dead_letter(&self, group: &str, place: &Place) -> Result<bool> {
-        let look = v1::ListDeadRequest { group: group.to_owned(), messages_max: 1, ..Default::default() };
+    async fn has_dead_letter(&self, place: &Place) -> Result<bool> {
+        let look = v1::ListDeadRequest { messages_max: 1, ..Default::default() };
         match self.list_place(&look, place).await {
             // A dead-letter queue gets its group when it is first used.
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(false),
@@ -201,18 +214,19 @@ impl Service {
     }
 
     /// Refuses a redrive from several dead-letter queues, because an exchange may have given a copy to each.
-    pub(super) async fn check_one_source(&self, request: &v1::MoveDeadRequest, places: &[Place]) -> Result<()> {
+    pub(super) async fn check_one_source(&self, places: &[Place]) -> Result<()> {
         let targets: Vec<&Place> = places.iter().filter(|place| !place.at.topic.is_empty()).collect();
-        if targets.len() < 2 {
+        if targets.windows(2).all(|pair| matches!(pair, [one, next] if one.at.topic == next.at.topic)) {
             return Ok(());
         }
-        let mut filled = Vec::new();
+        let mut filled: Vec<&Place> = Vec::new();
         for place in targets {
-            if self.has_dead_letter(&request.group, place).await? {
+            let is_known = filled.iter().any(|known| known.at.topic == place.at.topic);
+            if !is_known && self.has_dead_letter(place).await? {
                 filled.push(place);
             }
             if let [one, other] = filled[..] {
-                let name = |place: &Place| self.declared(&place.topic, &request.group).map(|it| it.name().to_owned());
+                let name = |place: &Place| self.declared(&place.topic, &place.group).map(|it| it.name().to_owned());
                 let (origin, one, other) =
                     (&one.filter.died_in, name(one).unwrap_or_default(), name(other).unwrap_or_default());
                 return Err(ApiError::invalid(printable(&format!(

@@ -3,18 +3,20 @@
 
 use std::sync::Arc;
 
-use highwater_groups::queue::{Backoff, OnExpiry, Order, QueueConfig};
+use highwater_groups::queue::{Backoff, GroupId, OnExpiry, Order, QueueConfig};
 use highwater_metadata::{MetadataImage, SQS_GROUP, SqsQueue, Topic};
 use highwater_proto::v1;
-use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
+use highwater_routing::topology::{Queue, QueueKind};
 use highwater_types::queue::settings::ATTEMPTS_MAX;
-use highwater_types::{FeatureLevel, TopicId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicId, TopicName, TopicPartition};
 
+use super::LocalQueue;
 use crate::sqs::SqsService;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
 
-/// The queue that a queue group belongs to.
+/// The queue that a queue group belongs to, as the protocol that has defined it knows it. The workers of the other
+/// protocol may use it too, but decide nothing about its settings.
 #[derive(Clone)]
 pub(crate) enum Declared {
     Amqp(Arc<Queue>),
@@ -24,14 +26,34 @@ pub(crate) enum Declared {
 impl Declared {
     pub(crate) fn of(image: &MetadataImage, topic: TopicId, group: &str) -> Option<Self> {
         match group {
-            QUEUE_GROUP => image
-                .topology()
-                .queue_of_topic(topic)
-                .filter(|it| it.options.kind != QueueKind::Stream)
-                .cloned()
-                .map(Self::Amqp),
             SQS_GROUP => image.sqs_queue_of_topic(topic).cloned().map(Self::Sqs),
-            _ => None,
+            _ => {
+                let queue = image.topology().queue_at(topic, group)?;
+                (queue.options.kind != QueueKind::Stream).then(|| Self::Amqp(Arc::clone(queue)))
+            }
+        }
+    }
+
+    /// Returns the definition of a named queue; `None` if that is SQS's, and has been deleted.
+    pub(crate) fn of_named(image: &MetadataImage, queue: &Arc<Queue>) -> Option<Self> {
+        if queue.is_defined_by_sqs() {
+            return image.sqs_queue_of(queue).cloned().map(Self::Sqs);
+        }
+        Some(Self::Amqp(Arc::clone(queue)))
+    }
+
+    pub(super) fn group(&self) -> &str {
+        match self {
+            Self::Amqp(queue) => queue.group(),
+            Self::Sqs(queue) => queue.group(),
+        }
+    }
+
+    /// Returns the attributes with which SQS's clients use it, if they can.
+    fn for_sqs<'a>(&'a self, image: &'a MetadataImage) -> Option<&'a Arc<SqsQueue>> {
+        match self {
+            Self::Amqp(queue) => image.sqs_queue_of(queue),
+            Self::Sqs(queue) => Some(queue),
         }
     }
 
@@ -64,7 +86,7 @@ impl Declared {
     pub(super) fn neighbour(&self, image: &MetadataImage, name: &str) -> Option<Self> {
         match self {
             Self::Amqp(queue) => image.topology().queue(&queue.vhost, name).cloned().map(Self::Amqp),
-            Self::Sqs(_) => image.sqs_queue(name).cloned().map(Self::Sqs),
+            Self::Sqs(_) => image.sqs_queue(name).filter(|it| it.named_group.is_none()).cloned().map(Self::Sqs),
         }
     }
 
@@ -83,11 +105,26 @@ impl Declared {
         queues
     }
 
-    pub(crate) fn config(&self, existing: Option<QueueConfig>) -> QueueConfig {
+    /// Returns the settings of a queue in memory.
+    pub(crate) fn config_in_memory(queue: &Queue) -> QueueConfig {
+        of_amqp(None, queue, false)
+    }
+
+    pub(crate) fn config(&self, image: &MetadataImage, existing: Option<QueueConfig>) -> QueueConfig {
         match self {
-            Self::Amqp(queue) => of_named(existing, &queue.options),
+            Self::Amqp(queue) => of_amqp(existing, queue, self.for_sqs(image).is_some()),
             Self::Sqs(queue) => of_sqs(existing, queue),
         }
+    }
+
+    /// Returns the settings for a further partition, given those that the first one has reported.
+    pub(super) fn config_like(&self, image: &MetadataImage, first: QueueConfig) -> QueueConfig {
+        let fresh = self.config(image, None);
+        // No request names these flags. They follow from what an operator has chosen.
+        let has_limit = first.attempts_max != fresh.attempts_max;
+        let counts_requeues = matches!(self, Self::Amqp(_)) && (has_limit || first.backoff != fresh.backoff);
+        let retries_without_limit = fresh.retries_without_limit && !has_limit;
+        self.config(image, Some(QueueConfig { counts_requeues, retries_without_limit, ..first }))
     }
 
     /// Returns whether a purge also takes the messages that workers have, and the dead ones.
@@ -103,7 +140,15 @@ impl Declared {
     }
 
     /// Returns a changed setting that the declaration would undo, with advice.
-    fn conflict(&self, now: &QueueConfig, next: &QueueConfig) -> Option<(&'static str, &'static str)> {
+    fn conflict(
+        &self,
+        image: &MetadataImage,
+        now: &QueueConfig,
+        next: &QueueConfig,
+    ) -> Option<(&'static str, &'static str)> {
+        if now.lease_ms != next.lease_ms && !next.lease_ms.is_multiple_of(1_000) && self.for_sqs(image).is_some() {
+            return Some(("lease", "it has to be whole seconds"));
+        }
         let (attempts, on_expiry) = (now.attempts_max != next.attempts_max, now.on_expiry != next.on_expiry);
         let settings: &[_] = match self {
             Self::Amqp(queue) => &[
@@ -112,15 +157,10 @@ impl Declared {
                     "max-attempts",
                     "it follows from x-delivery-limit, or from a policy",
                 ),
-                (on_expiry, "on-expiry", "it follows from its dead-letter exchange"),
+                (on_expiry && !chooses_on_expiry(queue), "on-expiry", "it follows from its dead-letter exchange"),
             ],
             Self::Sqs(queue) => &[
                 (attempts && queue.is_for_endpoint, "max-attempts", "set the DeliveryPolicy of its subscription"),
-                (
-                    now.lease_ms != next.lease_ms && !next.lease_ms.is_multiple_of(1_000),
-                    "lease",
-                    "it has to be whole seconds",
-                ),
                 (attempts && queue.redrive.is_none(), "max-attempts", "give it a dead-letter queue first"),
                 (now.order != next.order, "order", "create a queue of the other type instead"),
                 (on_expiry, "on-expiry", "it always drops expired messages"),
@@ -134,6 +174,63 @@ impl Service {
     pub(crate) fn declared(&self, topic: &str, group: &str) -> Option<Declared> {
         let image = self.router.image();
         Declared::of(&image, image.topic(&TopicName::new(topic).ok()?)?.id, group)
+    }
+
+    /// Returns the partitions of a topic; none if it is deleted.
+    pub(crate) fn partitions_of_topic(&self, topic: TopicId) -> Vec<TopicPartition> {
+        let count = self.router.image().topic_by_id(topic).map_or(0, |found| found.partition_count());
+        (0..count).map(|number| TopicPartition { topic, partition: PartitionId::new(number) }).collect()
+    }
+
+    /// Creates the queue group of a declared queue in a partition that this node leads, or brings its settings up to date.
+    /// A further partition gets what an operator has set in the first one.
+    pub(crate) async fn declare_group(
+        &self,
+        declared: &Declared,
+        local: &LocalQueue,
+        partition: PartitionId,
+        adjust: impl FnOnce(QueueConfig) -> QueueConfig,
+    ) -> Result<()> {
+        let mut first = None;
+        if partition.get() > 0
+            && local.config().is_none()
+            && let Some(topic) = declared.topic(&self.router.image()).cloned()
+        {
+            let node = self.as_node().into_entry_node();
+            first = Box::pin(node.queue_config(topic.as_str(), &local.group)).await?;
+        }
+        let configure = |now: Option<QueueConfig>| {
+            let image = self.router.image();
+            let before = now.or_else(|| Some(declared.config_like(&image, first?)));
+            adjust(declared.config(&image, before))
+        };
+        local.declare(configure).await
+    }
+
+    /// Refuses to give the queue group of a share group to a queue.
+    pub(crate) async fn check_no_share_group(&self, topic: &str, group: &str) -> Result<()> {
+        // The controller refuses an unknown topic and an invalid name, with a reason that names the queue.
+        let (Some(_), Ok(id)) = (self.router.image().topic_named(topic).map(drop), GroupId::new(group)) else {
+            return Ok(());
+        };
+        let config = self.as_node().into_entry_node().queue_config(topic, &id).await?;
+        if config.is_some_and(|config| config.share.is_some()) {
+            return Err(ApiError::invalid(format!(
+                "'{group}' is a share group of topic '{topic}'; choose another name"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Deletes the queue group of a queue that has been deleted, if its topic has outlived it.
+    pub(crate) async fn delete_group_of_queue(&self, topic: TopicId, group: &str) {
+        let Some(topic) = self.router.image().topic_by_id(topic).map(|topic| topic.name.to_string()) else { return };
+        let request = v1::DeleteQueueRequest { topic: topic.clone(), group: group.to_owned(), partition: None };
+        if let Err(error) = self.delete_group_only(request).await
+            && error.code != ErrorCode::UnknownGroup
+        {
+            tracing::warn!(topic, group, %error, "the queue group of a deleted queue remains; delete it by hand");
+        }
     }
 
     /// Deletes a queue as its own protocol does, with the same permission. Its group alone would be created again.
@@ -172,7 +269,8 @@ impl Service {
 
     /// Changes those settings in the declaration that it determines, as far as it can express them.
     pub(super) async fn redeclare(&self, declared: &Declared, settings: &v1::QueueSettings) -> Result<()> {
-        let Declared::Sqs(queue) = declared else { return Ok(()) };
+        let image = self.router.image();
+        let Some(queue) = declared.for_sqs(&image) else { return Ok(()) };
         if with_settings(queue, settings) == **queue {
             return Ok(());
         }
@@ -192,10 +290,11 @@ impl Service {
     ) -> Result<QueueConfig> {
         let v1::SetQueueRequest { topic, group, if_missing, settings, .. } = request;
         let Some(declared) = self.declared(topic, group).filter(|_| !if_missing) else { return Ok(next) };
-        if let Some((setting, advice)) = declared.conflict(now, &next) {
+        if let Some((setting, advice)) = declared.conflict(&self.router.image(), now, &next) {
             let protocol = declared.protocol();
+            let name = if declared.group() == declared.name() { declared.name() } else { topic };
             return Err(ApiError::invalid(format!(
-                "the setting '{setting}' belongs to the {protocol} queue '{topic}'; {advice}"
+                "the setting '{setting}' belongs to the {protocol} queue '{name}'; {advice}"
             )));
         }
         if matches!(declared, Declared::Amqp(_)) && (now.attempts_max, now.backoff) != (next.attempts_max, next.backoff)
@@ -211,15 +310,24 @@ impl Service {
 }
 
 /// Returns the settings of a queue group with those that follow from the declaration.
-fn of_named(existing: Option<QueueConfig>, options: &QueueOptions) -> QueueConfig {
+fn of_amqp(existing: Option<QueueConfig>, queue: &Queue, serves_sqs: bool) -> QueueConfig {
+    let options = &queue.options;
     let defaults = QueueConfig::default();
-    let base = existing.unwrap_or(QueueConfig {
+    let mut base = existing.unwrap_or(QueueConfig {
         backoff: Backoff::None,
         breaker: None,
         oldest_every: 0,
+        on_expiry: OnExpiry::Drop,
         worker_in_flight_max: defaults.in_flight_max,
         ..defaults
     });
+    // SQS's clients expect a message to return for ever, as AMQP's do, until somebody chooses a limit. An attached queue
+    // keeps that of a group which it has taken over.
+    let is_limit_chosen = if queue.is_attached() { existing.is_some() } else { base.counts_requeues };
+    if serves_sqs && !is_limit_chosen {
+        base.attempts_max = RECEIVES_MAX;
+        base.retries_without_limit = true;
+    }
     let attempts_max = match options.delivery_limit {
         Some(limit) => limit.saturating_add(1),
         // The wait grows with the failures, so they are counted even without a limit.
@@ -227,15 +335,28 @@ fn of_named(existing: Option<QueueConfig>, options: &QueueOptions) -> QueueConfi
         None if base.has_high_limit => defaults.attempts_max,
         None => base.attempts_max,
     };
+    let on_expiry = match options.dead_letter_exchange {
+        Some(_) => OnExpiry::Dead,
+        None if chooses_on_expiry(queue) => base.on_expiry,
+        None => OnExpiry::Drop,
+    };
     QueueConfig {
         attempts_max,
         has_high_limit: u64::from(attempts_max) > ATTEMPTS_MAX.max,
-        on_expiry: if options.dead_letter_exchange.is_some() { OnExpiry::Dead } else { OnExpiry::Drop },
+        retries_without_limit: base.retries_without_limit && options.delivery_limit.is_none(),
+        on_expiry,
         ttl_ms: options.message_ttl_ms,
         ..base
     }
 }
 
+/// Returns whether an operator decides about expired messages, because the queue keeps its dead letters.
+fn chooses_on_expiry(queue: &Queue) -> bool {
+    queue.is_attached() && queue.options.dead_letter_exchange.is_none()
+}
+
+/// The limit of attempts that a queue shows while it has none.
+const RECEIVES_MAX: u32 = 1_000;
 /// The limit of messages in flight with which an SQS queue begins.
 const IN_FLIGHT_MAX: usize = 120_000;
 
@@ -252,7 +373,7 @@ fn of_sqs(existing: Option<QueueConfig>, queue: &SqsQueue) -> QueueConfig {
     QueueConfig {
         lease_ms,
         lease_total_ms_max: config.lease_total_ms_max.max(lease_ms),
-        attempts_max: queue.redrive.as_ref().map_or(1_000, |redrive| redrive.receives_max),
+        attempts_max: queue.redrive.as_ref().map_or(RECEIVES_MAX, |redrive| redrive.receives_max),
         retries_without_limit: queue.redrive.is_none() && !queue.is_for_endpoint,
         order: if queue.is_fifo { Order::Key } else { Order::None },
         delays_keep_order: queue.is_fifo,

@@ -16,6 +16,7 @@ use highwater_broker::partition::PartitionHandle;
 pub(crate) use highwater_broker::queues::OpenStream as Presence;
 use highwater_broker::queues::{Lent, QueueError, QueueHandle, WorkerCount, received};
 use highwater_groups::queue::{Answer, Command, GroupId, OnExpiry, QueueConfig, WorkerId};
+use highwater_routing::topology::{QUEUE_GROUP, SQS_GROUP};
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot::Receiver;
 
@@ -58,6 +59,11 @@ impl LocalQueue {
         Ok(Self::new(partition, GroupId::new(group)?, super::worker::own_name(group)?))
     }
 
+    /// Returns the queue for the host of a named queue, which is one worker for all its consumers.
+    pub(crate) fn of_host(partition: PartitionHandle, group: &str) -> Result<Self> {
+        Ok(Self::new(partition, GroupId::new(group)?, WorkerId::new(QUEUE_GROUP)?))
+    }
+
     /// Returns whether a worker has a message of any queue of a partition.
     pub(crate) fn any_has_leases(partition: &PartitionHandle) -> bool {
         let (image, activity) = (partition.queues().image(), partition.queues().activity());
@@ -96,14 +102,15 @@ impl LocalQueue {
     pub(crate) async fn declare(&self, configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig) -> Result<()> {
         let Some(old) = self.config() else { return self.create(configure(None), Offset::ZERO).await };
         let config = configure(Some(old));
-        if old.on_expiry == OnExpiry::Drop && config.on_expiry == OnExpiry::Dead {
-            // The queue gets a dead-letter exchange, and its mover may not have seen all earlier deaths.
+        if old.on_expiry == OnExpiry::Drop && config.on_expiry == OnExpiry::Dead && self.group.as_str() == QUEUE_GROUP {
+            // The queue gets a dead-letter exchange, and its mover may not have seen all earlier deaths. An attached
+            // queue has kept its dead letters, so they move.
             self.discard_dead().await?;
         }
         if config != old {
             self.configure(config).await?;
         }
-        if config.retries_without_limit && !old.retries_without_limit {
+        if config.retries_without_limit && !old.retries_without_limit && self.group.as_str() == SQS_GROUP {
             // The dead-letter target was removed, so nothing would move the dead letters that are still here.
             self.change_dead(|| Command::Redrive { ranges: vec![from(Offset::ZERO)] }).await?;
         }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, ReadFrom, decode_batches, is_compressed};
-use highwater_metadata::SQS_GROUP;
 use highwater_proto::{methods, v1};
 use highwater_types::{Offset, OffsetRange, TopicName, batch};
 
@@ -104,8 +103,12 @@ impl LedPartition {
 
     /// Returns the offset of the message that has got the id of a request from this SQS queue.
     fn offset_of_sqs_id(&self, service: &Service, request: &v1::LocateRequest) -> Option<Offset> {
-        let Declared::Sqs(queue) = service.declared(&request.topic, SQS_GROUP)? else { return None };
-        let offset = Offset::new(offset_of_id(&queue, request.message_id.parse().ok()?)?)?;
+        // All queues of a topic give a message the same id.
+        let image = service.router.image();
+        let topic = image.topic_named(&request.topic)?.id;
+        let of_named = || image.topology().queues_on(topic).find_map(|queue| image.sqs_queue_of(queue));
+        let queue = image.sqs_queue_of_topic(topic).or_else(of_named)?;
+        let offset = Offset::new(offset_of_id(queue, self.number, request.message_id.parse().ok()?)?)?;
         (request.key.is_none() && offset < self.handle.watermarks().committed).then_some(offset)
     }
 

@@ -70,8 +70,8 @@ pub(crate) struct Mover {
     queue: LocalQueue,
     rule: Rule,
     records: Records,
-    /// Set by the owner when messages have died.
-    pub(crate) has_deaths: bool,
+    /// True if messages have died since the last search began.
+    has_deaths: bool,
     /// Shared only while the engine is inspected.
     routed: Arc<BTreeMap<Offset, Routed>>,
     discarded: Discarded,
@@ -96,12 +96,13 @@ pub(crate) struct Mover {
 impl Mover {
     pub(crate) fn new(service: Service, queue: LocalQueue, rule: Rule) -> Self {
         let (records, routed, backlogs, search_from, download, finished, dropping) = Default::default();
+        let is_on = !rule.keeps_dead_letters();
         Self {
             service,
             queue,
             rule,
             records,
-            has_deaths: true,
+            has_deaths: is_on,
             routed,
             discarded: Discarded::default(),
             waiting: Waiting::default(),
@@ -112,9 +113,14 @@ impl Mover {
             finished,
             dropping,
             copied: BTreeMap::new(),
-            is_resuming: true,
+            is_resuming: is_on,
             has_warned: false,
         }
+    }
+
+    /// Has the dead messages looked through, because there are new ones.
+    pub(crate) fn note_deaths(&mut self) {
+        self.has_deaths |= !self.rule.keeps_dead_letters();
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -428,7 +434,7 @@ impl Mover {
 /// Returns the number under which the copies for a target are stored.
 fn target_of(address: Address) -> u64 {
     match address {
-        Address::Queue { id } | Address::Replies { id, .. } => folded(id.to_bytes()),
+        Address::Queue { id, .. } | Address::Replies { id, .. } => folded(id.to_bytes()),
         Address::Partition { id } => folded(id.topic.to_bytes()),
     }
 }

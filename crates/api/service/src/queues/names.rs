@@ -4,7 +4,7 @@ use highwater_metadata::{Access, MetadataImage, SQS_GROUP, Topic};
 use highwater_notation::shown::shell_word;
 use highwater_notation::text::count;
 use highwater_proto::v1;
-use highwater_routing::topology::{QUEUE_GROUP, Queue};
+use highwater_routing::topology::Queue;
 use highwater_types::{ErrorCode, Operation, PartitionId, TopicName, TopicPartition};
 
 use super::Declared;
@@ -18,6 +18,7 @@ use crate::{ApiError, Result, Service};
 pub const AMQP_KIND: &str = "amqp";
 pub const SQS_KIND: &str = "sqs";
 pub const REDIS_KIND: &str = "redis";
+pub const ATTACHED_KIND: &str = "attached";
 pub const OWN_KIND: &str = "highwater";
 
 /// The most queues that an error names.
@@ -28,7 +29,10 @@ pub(crate) fn listing(image: &MetadataImage, topic: &Topic, group: &str) -> v1::
     let declared = Declared::of(image, topic.id, group);
     let stream = key_of(topic).unwrap_or_default().to_owned();
     let (kind, vhost, ttl_ms) = match &declared {
-        Some(Declared::Amqp(queue)) => (AMQP_KIND, queue.vhost.clone(), queue.options.message_ttl_ms),
+        Some(Declared::Amqp(queue)) => {
+            let kind = if queue.is_attached() { ATTACHED_KIND } else { AMQP_KIND };
+            (kind, queue.vhost.clone(), queue.options.message_ttl_ms)
+        }
         Some(Declared::Sqs(queue)) => (SQS_KIND, String::new(), Some(u64::from(queue.retention_s) * 1_000)),
         None if !stream.is_empty() => (REDIS_KIND, String::new(), None),
         None => (OWN_KIND, String::new(), None),
@@ -38,9 +42,9 @@ pub(crate) fn listing(image: &MetadataImage, topic: &Topic, group: &str) -> v1::
     v1::QueueListing { topic, group, name, kind, vhost, ttl_ms, counts: None, stream }
 }
 
-/// Returns whether the queues of a kind are declared under names of their own, and so own their topics.
+/// Returns whether the queues of a kind are declared under names of their own.
 pub fn is_declared_kind(kind: &str) -> bool {
-    kind == AMQP_KIND || kind == SQS_KIND
+    [AMQP_KIND, SQS_KIND, ATTACHED_KIND].contains(&kind)
 }
 
 impl Service {
@@ -68,8 +72,8 @@ impl Service {
             let here = self.router.open_partition(TopicPartition { topic: topic.id, partition: PartitionId::new(0) });
             let here = here.map(|partition| partition.queues().image());
             let stored = here.iter().flat_map(|it| it.queues()).map(|(group, _)| group.as_str());
-            let declared =
-                [QUEUE_GROUP, SQS_GROUP].into_iter().filter(|it| Declared::of(&image, topic.id, it).is_some());
+            let named = image.topology().queues_on(topic.id).map(|queue| queue.group());
+            let declared = named.chain([SQS_GROUP]).filter(|it| Declared::of(&image, topic.id, it).is_some());
             let groups = stored.chain(declared).filter(|group| self.sees_group(group));
             queues.extend(groups.map(|group| listing(&image, topic, group)));
         }
@@ -90,16 +94,17 @@ impl Service {
             .collect();
         let mut all = self.queues_of(&self.summary_of_counts(false).await);
         // A queue gets its group shortly after its declaration. A client that may not see the group learns that from its next call.
-        let declared = named.iter().filter_map(|&it| image.topic(Declared::Amqp(it.clone()).topic(&image)?));
-        let of_sqs = image.sqs_queue(name).and_then(|it| image.topic_by_id(it.topic)).map(|topic| (topic, SQS_GROUP));
-        let declared = declared.map(|topic| (topic, QUEUE_GROUP)).chain(of_sqs);
+        let of_amqp =
+            named.iter().filter_map(|&it| Some((image.topic(Declared::Amqp(it.clone()).topic(&image)?)?, it.group())));
+        let of_sqs = image.sqs_queue(name).and_then(|it| Some((image.topic_by_id(it.topic)?, it.group())));
+        let declared = of_amqp.chain(of_sqs);
         for (topic, group) in declared.filter(|(it, _)| self.may(&Access::topic(Operation::Describe, it.name.as_str())))
         {
             if !all.iter().any(|it| it.topic == topic.name.as_str() && it.group == group) {
                 all.push(listing(&image, topic, group));
             }
         }
-        all.retain(|it| request.vhost.is_none() || it.kind == AMQP_KIND && is_wanted(&it.vhost));
+        all.retain(|it| request.vhost.is_none() || !it.vhost.is_empty() && is_wanted(&it.vhost));
         let has_name = all.iter().any(|it| it.name == name);
         let stream_topic = if name.len() <= NAME_BYTES_MAX { topic_of_key(name) } else { String::new() };
         let is_on_topic = |it: &v1::QueueListing| it.topic == name || !it.stream.is_empty() && it.topic == stream_topic;

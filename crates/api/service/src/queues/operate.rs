@@ -4,6 +4,7 @@
 use highwater_broker::state_memory::creator_hash;
 use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason, ShareConfig};
 use highwater_proto::{Method, methods, v1};
+use highwater_types::queue::settings::ATTEMPTS_MAX;
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicName};
 use prost::Message;
 
@@ -37,7 +38,7 @@ impl Service {
                 self.within_declaration(&request, &now.unwrap_or_default(), config)?;
                 self.redeclare(&declared, &request.settings.unwrap_or_default()).await?;
             }
-            // It has one partition, whose leader has to know which settings were named.
+            // The leaders have to know which settings were named.
             return self.set_in_partitions(&request).await;
         }
         let whole = v1::SetQueueRequest { settings: Some(settings::to_wire(&config)), ..request };
@@ -48,9 +49,10 @@ impl Service {
     /// Deletes a queue group, or the whole queue if it is declared.
     pub(crate) async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
         // The node that has forwarded the request may know already that the declaration is deleted.
-        if let Some(declared) = self
-            .declared(&request.topic, &request.group)
-            .filter(|_| self.may_ask_others() && request.partition.unwrap_or(0) == 0)
+        let partitions = self.router.image().topic_named(&request.topic).map_or(0, |topic| topic.partition_count());
+        let is_whole = request.partition.is_none_or(|partition| partition == 0 && partitions == 1);
+        if let Some(declared) =
+            self.declared(&request.topic, &request.group).filter(|_| self.may_ask_others() && is_whole)
         {
             return self.delete_declared(&declared, &request).await.map(|()| v1::DeleteQueueResponse::default());
         }
@@ -77,7 +79,7 @@ impl Service {
                 Some(super::Declared::Amqp(named))
                     if named.options.dead_letter_exchange.is_some() && queue.dead_count() > 0 =>
                 {
-                    Box::pin(self.purge_at_host(named, validate_only)).await?
+                    Box::pin(self.purge_at_host(named, led.number, validate_only)).await?
                 }
                 _ => 0,
             };
@@ -146,7 +148,9 @@ impl Service {
                 let share = answer
                     .share_first_partitions
                     .map(|count| ShareConfig { first_partitions: Some(count), ..ShareConfig::default() });
-                Ok(Some(settings::changed(QueueConfig { share, ..QueueConfig::default() }, &settings)?))
+                // The arguments of an AMQP queue can ask for more attempts than a request.
+                let has_high_limit = settings.attempts_max.is_some_and(|max| u64::from(max) > ATTEMPTS_MAX.max);
+                Ok(Some(settings::changed(QueueConfig { share, has_high_limit, ..QueueConfig::default() }, &settings)?))
             }
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(None),
             Err(error) => Err(error),
@@ -221,8 +225,14 @@ async fn count_purged(queue: &LocalQueue, takes_all: bool) -> Result<u64> {
 async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
     let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
     let now = queues.config(&group);
-    let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
-    let mut config = service.within_declaration(request, &now.unwrap_or_default(), config)?;
+    // The host of a further partition may not have created the group yet.
+    let declared = service.declared(&request.topic, &request.group).filter(|_| now.is_none() && led.number.get() > 0);
+    let before = now.or_else(|| Some(declared.as_ref()?.config(&service.router.image(), None))).unwrap_or_default();
+    let mut config = settings::changed(before, &request.settings.unwrap_or_default())?;
+    if let Some(declared) = declared.filter(|_| request.if_missing) {
+        config = declared.config_like(&service.router.image(), config);
+    }
+    let mut config = service.within_declaration(request, &before, config)?;
     // The groups of a stream begin without a limit.
     config.retries_without_limit &= now.is_none_or(|now| now.attempts_max == config.attempts_max);
     let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;

@@ -60,7 +60,7 @@ impl Service {
             places.retain(|place| place.at.topic.is_empty());
         }
         if what == Move::Redrive && from.is_none() {
-            Box::pin(self.check_one_source(&request, &places)).await?;
+            Box::pin(self.check_one_source(&places)).await?;
         }
         let mut places = places.into_iter().peekable();
         let started_at = from.as_ref().map_or(self.clock.now(), |from| Timestamp::from_ms(from.started_at_ms));
@@ -73,7 +73,9 @@ impl Service {
                 filter.dead_for_ms_min = filter.dead_for_ms_min.max(Some(self.clock.now().ms_since(started_at)));
             }
             let (topic, filter, messages_max) = (place.topic.clone(), Some(filter), step_at(rate).min(left));
-            let part = v1::MoveDeadRequest { topic, filter, messages_max, rate: 0, from: None, ..request.clone() };
+            let group = place.group.clone();
+            let part =
+                v1::MoveDeadRequest { topic, group, filter, messages_max, rate: 0, from: None, ..request.clone() };
             let step = match self.move_step(what, part, place).await {
                 // A dead-letter queue gets its group when it is first used.
                 Err(error) if error.code == ErrorCode::UnknownGroup && !place.at.topic.is_empty() => Default::default(),

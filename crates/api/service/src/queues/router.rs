@@ -34,6 +34,7 @@ impl Delay {
 }
 
 /// Returns where a message goes, and its delay. A dead letter skips the queues to which it would return in a cycle.
+/// `turn` selects the partition of a queue that has several, so a repetition has to give the same one.
 /// The outer error says that routing was interrupted, so that the message may well have a route.
 pub(crate) async fn route_message(
     image: Arc<MetadataImage>,
@@ -41,15 +42,16 @@ pub(crate) async fn route_message(
     vhost: &str,
     message: &Message,
     is_dead: bool,
+    turn: u64,
 ) -> crate::Result<Result<Route, Refusal>> {
     let mut effort = Effort::brief();
-    if let Some(route) = route_within(&image, vhost, message, is_dead, &mut effort).transpose() {
+    if let Some(route) = route_within(&image, vhost, message, is_dead, turn, &mut effort).transpose() {
         matching.spend(effort.steps()).await;
         return Ok(route);
     }
     let vhost = vhost.to_owned();
     let message = Box::new(message.clone());
-    let route = move || route_within(&image, &vhost, &message, is_dead, &mut Effort::unlimited());
+    let route = move || route_within(&image, &vhost, &message, is_dead, turn, &mut Effort::unlimited());
     Ok(Box::pin(matching.aside(route)).await?.map(Option::unwrap_or_default))
 }
 
@@ -58,24 +60,32 @@ fn route_within(
     vhost: &str,
     message: &Message,
     is_dead: bool,
+    turn: u64,
     effort: &mut Effort,
 ) -> Result<Option<Route>, Refusal> {
     let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
     let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
     let Some(routed) = image.topology().route_by(&envelope, effort)? else { return Ok(None) };
-    let of =
-        |targets: &[Target]| addresses(image, envelope.key, targets, |queue| is_dead && message.would_cycle(queue));
+    let of = |targets: &[Target]| {
+        addresses(image, envelope.key, turn, targets, |queue| is_dead && message.would_cycle(queue))
+    };
     Ok(Some((of(&routed.targets), Delay { ms: delay_ms(&routed, message), exempt: of(&routed.undelayed) })))
 }
 
 /// Returns each address once, sorted. Queues with a name that `excludes` holds for get no copy.
-fn addresses(image: &MetadataImage, key: &str, targets: &[Target], excludes: impl Fn(&str) -> bool) -> Vec<Address> {
+fn addresses(
+    image: &MetadataImage,
+    key: &str,
+    turn: u64,
+    targets: &[Target],
+    excludes: impl Fn(&str) -> bool,
+) -> Vec<Address> {
     let address_of = |target: &Target| {
         let topic = match target {
             Target::Queue(queue) if excludes(&queue.name) => return None,
             Target::Queue(queue) => match (queue.options.kind, &queue.home) {
                 (QueueKind::Stream, Home::Topic(topic)) => image.topic_by_id(*topic)?,
-                _ => return Some(Address::Queue { id: queue.id }),
+                _ => return Some(Address::in_turn(image, queue, turn)),
             },
             Target::Topic(name) => image.topic(name)?,
         };

@@ -15,7 +15,7 @@ use highwater_groups::queue::{AckToken, GroupId, Terms, WorkerId};
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{FeatureLevel, QuotaKind, TopicName};
+use highwater_types::{FeatureLevel, PartitionId, QuotaKind, TopicName};
 
 use super::calls::{Call, Delivery, Proto, Reply, Take, Verdict};
 use super::limits::ANSWER_BYTES;
@@ -175,20 +175,48 @@ impl Worker {
         }
     }
 
-    /// Acks messages of a partition, even if their leases have ended.
-    pub async fn remove(&self, partition: u32, tokens: Vec<AckToken>) -> Result<Vec<Verdict>> {
-        let (count, removal) = (tokens.len(), self.call(partition, Call::Remove { tokens }));
+    /// Acks messages, even if their leases have ended.
+    pub async fn remove(&self, tokens: Vec<(PartitionId, AckToken)>) -> Result<Vec<Verdict>> {
+        let count = tokens.len();
+        let removal = self.call_by_partition(tokens, |tokens| Call::Remove { tokens });
         if is_planted(Bug::UnansweredRemovalConfirmed) {
             return Ok(tokio::time::timeout(Duration::from_millis(100), removal)
                 .await
-                .map_or(vec![Verdict::Done; count], |it| it.unwrap_or_default().verdicts));
+                .map_or(vec![Verdict::Done; count], Result::unwrap_or_default));
         }
-        Ok(removal.await?.verdicts)
+        removal.await
     }
 
-    /// Sets the rest of leases in a partition, in milliseconds. With 0 the attempt has failed.
-    pub async fn set_leases(&self, partition: u32, leases: Vec<(AckToken, u64)>) -> Result<Vec<Verdict>> {
-        Ok(self.call(partition, Call::SetLeases { leases }).await?.verdicts)
+    /// Sets the rest of leases, in milliseconds. With 0 the attempt has failed.
+    pub async fn set_leases(&self, leases: Vec<(PartitionId, (AckToken, u64))>) -> Result<Vec<Verdict>> {
+        self.call_by_partition(leases, |leases| Call::SetLeases { leases }).await
+    }
+
+    /// Makes one call to each partition with its entries, and returns the verdicts in the order of the entries.
+    async fn call_by_partition<T>(
+        &self,
+        entries: Vec<(PartitionId, T)>,
+        call: fn(Vec<T>) -> Call,
+    ) -> Result<Vec<Verdict>> {
+        let mut verdicts = vec![Verdict::Unknown; entries.len()];
+        let mut parts = BTreeMap::<u32, (Vec<_>, Vec<_>)>::new();
+        for ((partition, entry), verdict) in entries.into_iter().zip(&mut verdicts) {
+            if partition.get() < self.topic.partition_count() {
+                parts.entry(partition.get()).or_default().extend([(entry, verdict)]);
+            }
+        }
+        let mut calls = Vec::new();
+        let mut waiting = Vec::new();
+        for (partition, (entries, verdicts)) in parts {
+            calls.push(self.call(partition, call(entries)));
+            waiting.push(verdicts);
+        }
+        for (reply, verdicts) in join_all(calls).await.into_iter().zip(waiting) {
+            for (verdict, answered) in verdicts.into_iter().zip(reply?.verdicts) {
+                *verdict = answered;
+            }
+        }
+        Ok(verdicts)
     }
 
     /// Returns messages that never reached the client. If that fails, their leases end by themselves.

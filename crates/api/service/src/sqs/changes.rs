@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, Command, MetadataImage, Reply, SQS_GROUP, SqsCommand, SqsQueue};
-use highwater_proto::v1;
 use highwater_types::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, FeatureLevel};
 
-use super::{SqsService, no_queue, partition_of};
+use super::{SqsService, no_queue};
 use crate::queues::Declared;
+use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
 
 /// The most races that a change may lose.
@@ -41,7 +41,7 @@ impl SqsService {
         let plan = |image: &MetadataImage| {
             let Some(queue) = define(image.sqs_queue(name).map(Arc::as_ref))? else { return Ok(None) };
             let queue = SqsQueue { is_adopted: image.topic(&queue.name).is_some(), ..queue };
-            // The queue keeps the topic from growing, and its deletes may release records.
+            // The queue may keep the topic from growing, and its deletes may release records.
             for operation in [Read, Alter].into_iter().filter(|_| queue.is_adopted) {
                 service.check(ACTION, &Access::topic(operation, name))?;
             }
@@ -49,7 +49,9 @@ impl SqsService {
             Ok::<_, E>(Some(SqsCommand::Create(Arc::new(queue))))
         };
         self.change(ACTION, Access::topic(Create, name), "", &plan).await?;
-        service.until_led(service.sqs_queue(name).iter().map(|queue| partition_of(queue)).collect()).await;
+        if let Ok(queue) = service.sqs_queue(name) {
+            service.until_led(service.partitions_of_topic(queue.topic)).await;
+        }
         self.update_group(name).await;
         Ok(())
     }
@@ -67,7 +69,8 @@ impl SqsService {
             edit(queue)?;
             Ok::<_, E>(self.check_moves(action, Some(&before), queue)?)
         };
-        let settings = || self.0.sqs_queue(name).ok().map(|queue| Declared::Sqs(queue).config(None));
+        let settings =
+            || self.0.sqs_queue(name).ok().map(|queue| Declared::Sqs(queue).config(&self.0.router.image(), None));
         let before = settings();
         self.change(action, Access::topic(AlterConfigs, name), about, &|image| edited(image, name, &checked)).await?;
         if settings() != before {
@@ -80,17 +83,24 @@ impl SqsService {
     pub fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let queue = self.0.sqs_queue(name);
+            if queue.as_ref().is_ok_and(|queue| queue.named_group.is_some()) {
+                return self.delete_named(name).await;
+            }
             let plan = |_: &MetadataImage| queue.clone().map(|queue| Some(SqsCommand::Delete(queue.topic)));
             self.change("delete_sqs_queue", Access::topic(Delete, name), "", &plan).await?;
-            let group = v1::DeleteQueueRequest { topic: name.to_owned(), group: SQS_GROUP.to_owned(), partition: None };
-            if queue?.is_adopted
-                && let Err(error) = self.0.delete_group_only(group).await
-                && error.code != ErrorCode::UnknownGroup
-            {
-                tracing::warn!(topic = name, %error, "the queue group of a deleted SQS queue remains; delete it by hand");
+            let queue = queue?;
+            if queue.is_adopted {
+                self.0.delete_group_of_queue(queue.topic, SQS_GROUP).await;
             }
             Ok(())
         })
+    }
+
+    /// Deletes the named queue that SQS's clients share.
+    async fn delete_named(&self, name: &str) -> Result<()> {
+        self.0.check("delete_sqs_queue", &Access::topic(Delete, name))?;
+        let queue = self.0.router.image().named_queue_for_sqs(name).cloned().ok_or_else(|| no_queue(name))?;
+        Ok(VirtualHost::new(self.0.clone(), &queue.vhost).remove_queue(&queue).await?)
     }
 
     /// Whoever has messages moved must be allowed to read their queue and to write to their targets.

@@ -20,7 +20,7 @@ use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicId, TopicName};
 use ring::hmac;
 
 use super::topics::access;
-use super::{NewRecord, SnsTopic, SqsService, Subscription, partition_of};
+use super::{NewRecord, SnsTopic, SqsService, Subscription};
 use crate::login::random;
 use crate::{ApiError, Guest, Result};
 
@@ -118,7 +118,9 @@ impl SqsService {
         let image = service.router.image();
         let found = image.subscription_like(&topic.exchange.name, &webhook).and_then(|it| Subscription::of(&image, it));
         let subscription = found.ok_or_else(no_subscription)?;
-        service.until_led(subscription.queue().iter().map(|queue| partition_of(queue)).collect()).await;
+        if let Some(queue) = subscription.queue() {
+            service.until_led(service.partitions_of_topic(queue.topic)).await;
+        }
         Ok(Ok(subscription))
     }
 

@@ -10,11 +10,11 @@ use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_metadata::{Command, MoveProgress, MoveStatus, MoveTask, SQS_GROUP, SqsCommand, SqsQueue};
 use highwater_types::protocol_headers::SQS_SOURCE;
-use highwater_types::{ErrorCode, TopicId};
+use highwater_types::{ErrorCode, PartitionId, TopicId, TopicPartition};
 use tokio::time::{sleep, sleep_until};
 
 use super::changes::edited;
-use super::{partition_of, record};
+use super::record;
 use crate::queues::{Batching, Delivery, LocalQueue, Terms};
 use crate::{ApiError, Result, Service};
 
@@ -40,11 +40,11 @@ impl Service {
             }
             for queue in self.router.image().sqs_queues() {
                 if let Some(task) = queue.active_move_task()
-                    && self.led_sqs_queue(queue.topic).is_some()
+                    && self.led_sqs_queue(only_partition(queue.topic)).is_some()
                     && running.insert(queue.topic)
                 {
                     let topic = queue.topic;
-                    let scope = self.router.scope_of(partition_of(queue));
+                    let scope = self.router.scope_of(only_partition(topic));
                     runs.push(scope.run(self.run_move_task(topic, task.clone())).map(move |_| topic));
                 }
             }
@@ -59,7 +59,7 @@ impl Service {
     /// Runs a task until its end is recorded, or this node no longer leads its queue.
     async fn run_move_task(&self, topic: TopicId, mut task: MoveTask) {
         let mut report_at = self.clock.instant();
-        while let Some(queue) = self.led_sqs_queue(topic)
+        while let Some(queue) = self.led_sqs_queue(only_partition(topic))
             && let Some(recorded) = queue.active_move_task().filter(|recorded| recorded.id == task.id)
         {
             if task.moved > recorded.moved && self.clock.instant() >= report_at {
@@ -124,11 +124,12 @@ impl Service {
                     self.sqs_queue(run.first().and_then(target_of).ok_or_else(|| ApiError::invalid(NO_SOURCE))?)?;
                 self.store_copies(
                     source,
+                    PartitionId::new(0),
                     &target,
                     run.iter().map(|it| record::redriven(queue.for_move(it.record.0.clone()))).collect(),
                 )
                 .await?;
-                worker.remove(0, run.iter().map(|it| it.token).collect()).await
+                worker.remove(run.iter().map(|it| (it.partition, it.token)).collect()).await
             };
             if let Err(error) = result.await {
                 worker.give_back(taken.messages.split_at(moved).1).await;
@@ -147,6 +148,11 @@ impl Service {
         };
         self.commit_sqs(&|image| edited(image, name, &end)).await?
     }
+}
+
+/// A queue with a move task has one partition.
+const fn only_partition(topic: TopicId) -> TopicPartition {
+    TopicPartition { topic, partition: PartitionId::new(0) }
 }
 
 /// Returns the reason for an error that another attempt would meet again.

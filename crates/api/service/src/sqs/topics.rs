@@ -189,12 +189,11 @@ impl SqsService {
             let copies: Vec<NewRecord> = messages.iter().map(|message| copy(message, &subscription, &queue)).collect();
             permit.shrink_to(copies.iter().map(|it| FORMS_OF_COPY * bytes_at_most(&it.record)).sum());
             match self.0.sqs_store(&queue, copies, true).await {
-                Ok(reply) => {
-                    let original = |at: &u64| reply.originals.iter().find(|it| it.0.offset.unsigned_abs() == *at);
-                    let pairs = messages.into_iter().zip(reply.offsets.iter().map(original));
-                    return Ok(pairs.filter_map(|(message, original)| Some((message, original?.0.clone()))).collect());
+                Ok(outcomes) => {
+                    let pairs = messages.into_iter().zip(outcomes);
+                    return Ok(pairs.filter_map(|(message, (_, original))| Some((message, original?))).collect());
                 }
-                Err(_) if self.0.router.image().sqs_queue_of_topic(queue.topic).is_none() => {}
+                Err(_) if !self.0.sqs_queue(queue.name.as_str()).is_ok_and(|now| now.topic == queue.topic) => {}
                 Err(error) => {
                     let code =
                         if error.code == ErrorCode::UnknownTopic { ErrorCode::LeaderUnavailable } else { error.code };

@@ -251,17 +251,27 @@ impl VirtualHost {
         }
         // The controller refuses the adoption of a topic that this node does not know yet, but cannot name the rule.
         let topic = TopicName::new(&queue_names::of_queue(&self.name, &queue.name));
-        if queue.is_durable && topic.is_ok_and(|name| image.topic(&name).is_some()) {
+        if queue.is_attached() || (queue.is_durable && topic.is_ok_and(|name| image.topic(&name).is_some())) {
             needs.extend(self.of_adoption(queue));
         }
         needs
     }
 
-    /// Returns what it takes to make a queue of an existing topic. An ordinary queue keeps that topic from growing, and
+    /// Returns what it takes to make a queue of an existing topic. An ordinary queue may keep that topic from growing, and
     /// its acks and limits may release records for deletion.
-    pub(super) fn of_adoption<'a>(&self, queue: &'a Queue) -> impl Iterator<Item = Need<'a>> {
-        let operations = [Read].into_iter().chain((queue.options.kind != QueueKind::Stream).then_some(Alter));
-        operations.map(|operation| self.of_name(operation, &queue.name))
+    pub(super) fn of_adoption<'a>(&self, queue: &'a Queue) -> Vec<Need<'a>> {
+        let Some(topic) = queue.attached_to() else {
+            let operations = [Read].into_iter().chain((queue.options.kind != QueueKind::Stream).then_some(Alter));
+            return operations.map(|operation| self.of_name(operation, &queue.name)).collect();
+        };
+        // Dead letters that were sent to its name before it existed now reach the topic, so this needs `Write`.
+        let mut needs = Vec::from([Read, Write, Alter].map(|operation| Need::of_topic(operation, topic)));
+        // The queue takes over the queue group with its name, and deletes that in the end.
+        for operation in [Read, AlterConfigs, Delete] {
+            let access = Access::group(operation, &queue.name).into_owned();
+            needs.push(Need { access, kind: "queue", name: &queue.name });
+        }
+        needs
     }
 
     /// Returns what it takes to have messages passed on to an exchange, with this routing key or with any.

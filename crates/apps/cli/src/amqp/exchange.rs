@@ -220,6 +220,11 @@ fn described(Binding { source, destination_kind, destination, routing_key, .. }:
 
 /// Returns arguments or headers as a JSON object. AMQP tells the number 7 from the text "7".
 pub(super) fn object(fields: Vec<KeyValue>) -> String {
+    Value::Object(members(fields)).to_string()
+}
+
+/// Returns the members of that object.
+pub(crate) fn members(fields: Vec<KeyValue>) -> serde_json::Map<String, Value> {
     let field = |KeyValue { key, value }| (key, serde_json::from_str(&value).unwrap_or(Value::String(value)));
-    Value::Object(fields.into_iter().map(field).collect()).to_string()
+    fields.into_iter().map(field).collect()
 }

@@ -79,6 +79,11 @@ impl QueueName {
         Ok(Self { topic: TopicName::new(&listing.topic)?, group: listing.group, declared })
     }
 
+    /// Returns whether it is a named queue that is attached to its topic, as far as the user has named it so.
+    pub(super) fn is_attached(&self) -> bool {
+        self.declared.as_ref() == Some(&self.group)
+    }
+
     /// Adds the topic and the group to what is told to programs.
     pub(super) fn with(&self, what: Value) -> Value {
         let mut all = json!({"topic": self.topic.as_str(), "group": self.group});

@@ -45,7 +45,9 @@ fn parse_history(text: &str) -> Result<Duration, String> {
 pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
     let (settings, start) = (args.settings.0, args.from.unwrap_or_default());
     let queue = args.queue.resolve(admin).await?;
-    let (limits, has_settings) = (limits_of(&queue.group, &settings), settings != QueueSettings::default());
+    let protocols = if queue.is_attached() { vec!["amqp", "sqs"] } else { vec![queue.group.as_str()] };
+    let limits: Vec<_> = protocols.into_iter().flat_map(|protocol| limits_of(protocol, &settings)).collect();
+    let has_settings = settings != QueueSettings::default();
     let (settings, is_new) =
         admin.set_queue(queue.topic.as_str(), &queue.group, settings, start).await.about(&queue)?;
     limits.into_iter().for_each(remark);

@@ -161,6 +161,15 @@ impl Admin {
         .await
     }
 
+    /// Checks that all nodes know the arguments `x-highwater-topic` and `x-initial-partitions`. Older ones would store
+    /// them without any effect.
+    ///
+    /// # Errors
+    /// Fails if the cluster is below feature level 25, or if the request fails.
+    pub async fn check_shared_queues(&self) -> Result<(), RequestError> {
+        self.require_level(highwater_types::FeatureLevel::SHARED_QUEUES, "a queue on an existing topic").await
+    }
+
     /// Deletes a queue with its messages and bindings.
     ///
     /// # Errors

@@ -41,7 +41,7 @@ pub(super) async fn added_partitions_hide_nothing(scene: &Scene) {
     client.publish_all(&["a"]).await;
     let request = v1::AlterTopicRequest { name: QUEUE.into(), partitions: Some(3), ..Default::default() };
     let added = cluster.admin(0, async move |admin| admin.alter_topic(request).await).await;
-    assert_eq!(added.is_err(), ["amqp", "redis", "sqs"].contains(&client.group()), "{added:?}");
+    assert_eq!(added.is_err(), client.group() == "redis", "{added:?}");
     assert_eq!(client.ack_next().await, "a");
     cluster.ask(&format!("POST /v1/topics/{QUEUE}/messages?partition={}", added.map_or(0, |_| 2)), json!("new")).await;
     assert_eq!(cluster.ask(&format!("GET /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await["waiting"], 1);

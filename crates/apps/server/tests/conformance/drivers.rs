@@ -101,10 +101,13 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) async fn new(cluster: &Cluster, new: NewDriver) -> Self {
-        let scene = Self { cluster: cluster.clone(), new };
-        scene.client("owner").declare().await;
+        new(cluster.clone(), cluster.size() - 1, "owner").declare().await;
+        Self::of_existing(cluster, new).await
+    }
+
+    pub(super) async fn of_existing(cluster: &Cluster, new: NewDriver) -> Self {
         cluster.lead(QUEUE, 0).await;
-        scene
+        Self { cluster: cluster.clone(), new }
     }
 
     /// Returns a client of the last node.

@@ -1,7 +1,7 @@
 //! Creates, configures, pauses, purges and deletes queue groups, and runs or cancels single messages.
 
 use highwater_proto::v1;
-use highwater_service::queues::is_declared_kind;
+use highwater_service::queues::{ATTACHED_KIND, is_declared_kind};
 use highwater_web::groups::QueueCounts;
 use highwater_web::problem::{Problem, Result};
 use maud::html;
@@ -167,7 +167,7 @@ impl Action for DeleteQueue {
             p.notice.bad {
                 "The queue " b { (queue.name) } " is deleted permanently, with its settings, "
                 (counted(open, "open message")) " and " (counted(dead, "dead letter"))
-                @if !is_declared_kind(&queue.kind) { ". The messages stay in " b { (self.topic) } "." } @else {
+                @if queue.kind == ATTACHED_KIND || !is_declared_kind(&queue.kind) { ". The messages stay in " b { (self.topic) } "." } @else {
                     ". So are its bindings and its topic " b { (self.topic) } ", unless that topic existed before the queue."
                 }
             }

@@ -4,7 +4,7 @@ mod connections;
 mod exchanges;
 
 use highwater_proto::v1;
-use highwater_routing::topology::QUEUE_GROUP;
+use highwater_service::queues::is_declared_kind;
 use highwater_web::problem::Result;
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -81,15 +81,17 @@ impl Page for NamedQueues {
         };
         let request = v1::ListNamedQueuesRequest { with_counts: true, ..Default::default() };
         let queues = visit.client.list_named_queues(request).await?.queues;
-        let has_group =
-            |topic: &&str| visit.summary.queues.keys().any(|(of, group)| of.as_str() == *topic && group == QUEUE_GROUP);
+        let listing_of = |queue: &v1::NamedQueue| {
+            let mut listings = visit.summary.queues.values().map(|summary| &summary.listing);
+            listings.find(|it| it.topic == queue.topic() && it.name == queue.name && is_declared_kind(&it.kind))
+        };
         let rows = list.show(visit, queues, |queue| {
             let flags =
                 [("durable", queue.durable), ("auto-delete", queue.auto_delete), ("exclusive", queue.exclusive)];
             html! {
                 td {
-                    @if let Some(topic) = queue.topic.as_deref().filter(has_group) {
-                        a href=(Queue::address(topic, QUEUE_GROUP)) { (queue.name) }
+                    @if let Some(listing) = listing_of(queue) {
+                        a href=(Queue::address(&listing.topic, &listing.group)) { (queue.name) }
                     } @else { (queue.name) }
                 }
                 td { (queue.vhost) }

@@ -5,7 +5,7 @@ mod setup;
 use std::cmp::Reverse;
 
 use highwater_proto::v1::{self, MessageState, QueueRole};
-use highwater_service::queues::{AMQP_KIND, OWN_KIND, REDIS_KIND, SQS_KIND};
+use highwater_service::queues::{AMQP_KIND, ATTACHED_KIND, OWN_KIND, REDIS_KIND, SQS_KIND};
 use highwater_service::summary::QueueSummary;
 use highwater_service::topics::check_name;
 use highwater_types::{Operation, ResourceKind};
@@ -319,7 +319,7 @@ fn rules(settings: &v1::QueueSettings, kind: &str) -> Markup {
     let attempts = counted(settings.attempts_max().into(), "failed attempt");
     html! {
         @match kind {
-            AMQP_KIND => {
+            AMQP_KIND | ATTACHED_KIND => {
                 "An AMQP consumer keeps a message for as long as its channel is open. Its requeues count towards the limit of "
                 (attempts) " only with x-delivery-limit, or once max-attempts or backoff has been set."
             }

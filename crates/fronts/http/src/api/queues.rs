@@ -70,7 +70,7 @@ pub(super) struct QueueState {
     group: String,
     /// The name by which its clients know it.
     name: String,
-    /// `amqp`, `sqs`, `redis` or `highwater`.
+    /// `amqp`, `sqs`, `attached`, `redis` or `highwater`.
     kind: String,
     /// The virtual host of an AMQP queue.
     vhost: Option<String>,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_service::sqs::SqsQueue;
 use highwater_types::Operation;
+use highwater_types::limits::TOPIC_PARTITIONS_MAX;
 
 use super::policy::{self, POLICY};
 use super::redrive::{self, ALLOW_POLICY, REDRIVE_POLICY};
@@ -17,6 +18,9 @@ const THROUGHPUT: &str = "FifoThroughputLimit";
 const KEY: &str = "KmsMasterKeyId";
 const KEY_REUSE: &str = "KmsDataKeyReusePeriodSeconds";
 pub(super) const MANAGED_KEY: &str = "SqsManagedSseEnabled";
+const RETENTION: &str = "MessageRetentionPeriod";
+/// The only attribute that Amazon does not have.
+pub(super) const PARTITIONS: &str = "InitialPartitions";
 const COUNTS: [&str; 3] =
     ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible", "ApproximateNumberOfMessagesDelayed"];
 const KEY_BYTES_MAX: usize = 2_048;
@@ -117,7 +121,8 @@ fn values_of(account: &Account, queue: &SqsQueue) -> BTreeMap<&'static str, Opti
         ("VisibilityTimeout", text(&queue.visibility_s)),
         ("DelaySeconds", text(&queue.delay_s)),
         ("ReceiveMessageWaitTimeSeconds", text(&queue.wait_s)),
-        ("MessageRetentionPeriod", text(&queue.retention_s)),
+        (RETENTION, queue.named_group.is_none().then(|| queue.retention_s.to_string())),
+        (PARTITIONS, queue.initial_partitions.map(|count| count.to_string())),
         ("MaximumMessageSize", text(&queue.message_bytes_max)),
         (FIFO, of_fifo(&true)),
         (CONTENT, of_fifo(&queue.deduplicates_content)),
@@ -140,7 +145,18 @@ fn set(account: &Account, queue: &mut SqsQueue, name: &str, value: &str) -> Resu
         "VisibilityTimeout" => queue.visibility_s = number(0, 43_200)?,
         "DelaySeconds" => queue.delay_s = number(0, 900)?,
         "ReceiveMessageWaitTimeSeconds" => queue.wait_s = number(0, 20)?,
-        "MessageRetentionPeriod" => queue.retention_s = number(60, 1_209_600)?,
+        RETENTION | REDRIVE_POLICY if queue.named_group.is_some() && !value.is_empty() => {
+            let reason = "AMQP's arguments and policies decide about the expiry and the dead letters of this queue";
+            return Err(invalid_because(name, reason));
+        }
+        PARTITIONS if queue.initial_partitions == Some(partition_count(value)?) => {}
+        PARTITIONS => {
+            return Err(invalid_because(
+                name,
+                "It only applies to a new queue; use 'highwater topic alter --partitions'",
+            ));
+        }
+        RETENTION => queue.retention_s = number(60, 1_209_600)?,
         "MaximumMessageSize" => queue.message_bytes_max = number(1_024, 1 << 20)?,
         FIFO if queue.is_fifo => queue.is_fifo = either("true", "false")?,
         CONTENT if queue.is_fifo => queue.deduplicates_content = either("true", "false")?,
@@ -169,6 +185,11 @@ fn set(account: &Account, queue: &mut SqsQueue, name: &str, value: &str) -> Resu
         _ => return Err(unknown(name)),
     }
     Ok(())
+}
+
+pub(super) fn partition_count(value: &str) -> Result<u32> {
+    let count = value.parse().ok().filter(|count| (1..=TOPIC_PARTITIONS_MAX).contains(count));
+    count.ok_or_else(|| invalid_because(PARTITIONS, &format!("It must be between 1 and {TOPIC_PARTITIONS_MAX}")))
 }
 
 /// Keeps the text of a policy as it was given, unless it differs from the present one only in its layout.

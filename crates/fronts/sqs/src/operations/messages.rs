@@ -41,8 +41,8 @@ impl Sqs {
     ) -> Result<Vec<Result<Sent>>> {
         let (valid, checks) = split(messages);
         let records = valid.into_iter().map(|new| record::to_new(queue, new, None)).collect();
-        let offsets = self.service.send(queue.name.as_str(), records).await?;
-        Ok(joined(checks, offsets).map(|offset| Ok(receipt::sent(queue, offset?))).collect())
+        let positions = self.service.send(queue.name.as_str(), records).await?;
+        Ok(joined(checks, positions).map(|position| Ok(receipt::sent(queue, position?))).collect())
     }
 
     /// Returns the messages that are visible now, or the first ones that become so. The permit covers their memory, and
@@ -84,20 +84,19 @@ impl Sqs {
     /// Deletes messages by their receipt handles, and returns when a majority has synced that.
     pub(crate) async fn delete(&self, queue: &str, receipts: &[&str]) -> Result<Vec<Result<()>>> {
         let (queue, worker) = self.service.worker("delete_message", queue)?;
-        let (tokens, checks) = split(receipts.iter().map(|receipt| token_of(queue.topic, receipt)));
-        let verdicts = worker.remove(0, tokens).await?;
+        let (tokens, checks) = split(receipts.iter().map(|receipt| token_of(&queue, receipt)));
+        let verdicts = worker.remove(tokens).await?;
         Ok(joined(checks, verdicts).zip(receipts).map(|(verdict, receipt)| result_of(verdict?, receipt, 0)).collect())
     }
 
     /// Sets the number of seconds for which each of these messages stays invisible from now on.
     pub(crate) async fn change_visibility(&self, queue: &str, changes: &[(&str, i64)]) -> Result<Vec<Result<()>>> {
         let (queue, worker) = self.service.worker("change_message_visibility", queue)?;
-        let (timeouts, checks) = split(
-            changes
-                .iter()
-                .map(|(receipt, timeout_s)| Ok((token_of(queue.topic, receipt)?, visibility_ms(*timeout_s)?))),
-        );
-        let verdicts = worker.set_leases(0, timeouts).await?;
+        let (timeouts, checks) = split(changes.iter().map(|(receipt, timeout_s)| {
+            let (partition, token) = token_of(&queue, receipt)?;
+            Ok((partition, (token, visibility_ms(*timeout_s)?)))
+        }));
+        let verdicts = worker.set_leases(timeouts).await?;
         Ok(joined(checks, verdicts)
             .zip(changes)
             .map(|(verdict, (receipt, timeout_s))| result_of(verdict?, receipt, *timeout_s))

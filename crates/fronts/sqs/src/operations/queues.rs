@@ -8,7 +8,7 @@ use highwater_service::sqs::SqsQueue;
 use highwater_types::Operation::Describe;
 use highwater_types::TopicName;
 
-use super::attributes::MANAGED_KEY;
+use super::attributes::{MANAGED_KEY, PARTITIONS, partition_count};
 use super::redrive::is_source_of;
 use super::tags::check_tags;
 use super::{ErrorKind, Result, Sqs, SqsError};
@@ -56,6 +56,10 @@ impl Sqs {
     fn new_queue(&self, name: &str, attributes: &BTreeMap<String, String>) -> Result<SqsQueue> {
         let is_fifo = attributes.get("FifoQueue").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let mut queue = SqsQueue { is_fifo, ..SqsQueue::new(checked_name(name, is_fifo)?, self.clock.now()) };
+        queue.named_group = self.service.named_group(name);
+        if let Some(count) = attributes.get(PARTITIONS) {
+            queue.initial_partitions = Some(partition_count(count)?);
+        }
         queue.other_attributes.insert(MANAGED_KEY.to_owned(), "true".to_owned());
         self.apply_attributes(CREATE, &mut queue, attributes)?;
         Ok(queue)

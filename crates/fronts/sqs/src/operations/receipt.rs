@@ -1,30 +1,43 @@
-//! Receipt handles and the ids of messages. Both follow from the topic and the offset, so neither is stored.
+//! Receipt handles and the ids of messages. Both follow from the position of the message, so neither is stored.
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use highwater_service::queues::AckToken;
-use highwater_service::sqs::SqsQueue;
 use highwater_service::sqs::record::id_at;
-use highwater_types::TopicId;
+use highwater_service::sqs::{Position, SqsQueue};
+use highwater_types::PartitionId;
 
 use super::{ErrorKind, Result, Sent, SqsError};
 
 /// Amazon's sequence numbers have 20 digits, and programs compare them as text.
 pub(super) const FIRST_SEQUENCE: u64 = 10_u64.pow(19);
+/// Keeps the numbers of different partitions apart. They only have to ascend within a message group.
+const SEQUENCES_PER_PARTITION: u64 = 10_u64.pow(14);
 
-pub(super) fn sent(queue: &SqsQueue, offset: u64) -> Sent {
-    Sent { id: id_at(queue, offset), sequence: queue.is_fifo.then(|| FIRST_SEQUENCE.saturating_add(offset)) }
+pub(super) fn sent(queue: &SqsQueue, Position { partition, offset }: Position) -> Sent {
+    let first = FIRST_SEQUENCE + u64::from(partition.get()) * SEQUENCES_PER_PARTITION;
+    Sent { id: id_at(queue, partition, offset), sequence: queue.is_fifo.then(|| first.saturating_add(offset)) }
 }
 
-pub(super) fn receipt_of(topic: TopicId, token: AckToken) -> String {
-    let token = token.to_bytes();
-    BASE64_URL_SAFE_NO_PAD.encode([&checksum(topic, &token)[..], &token].concat())
+/// A handle is a checksum, the token and, unless it is the first one, the partition.
+pub(super) fn receipt_of(queue: &SqsQueue, partition: PartitionId, token: AckToken) -> String {
+    let mut content = token.to_bytes().to_vec();
+    if partition.get() > 0 {
+        content.extend(partition.get().to_le_bytes());
+    }
+    BASE64_URL_SAFE_NO_PAD.encode([&checksum(queue, &content)[..], &content].concat())
 }
 
-pub(super) fn token_of(topic: TopicId, receipt: &str) -> Result<AckToken> {
+pub(super) fn token_of(queue: &SqsQueue, receipt: &str) -> Result<(PartitionId, AckToken)> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(receipt).unwrap_or_default();
-    let checked = bytes.split_first_chunk().filter(|(sum, token)| **sum == checksum(topic, token));
-    checked.and_then(|(_, token)| AckToken::from_bytes(token)).ok_or_else(|| invalid(receipt))
+    let checked = bytes.split_first_chunk().filter(|(sum, content)| **sum == checksum(queue, content));
+    checked.and_then(|(_, content)| decode(content)).ok_or_else(|| invalid(receipt))
+}
+
+fn decode(content: &[u8]) -> Option<(PartitionId, AckToken)> {
+    let (token, rest) = content.split_at_checked(AckToken::BYTES)?;
+    let partition = if rest.is_empty() { 0 } else { u32::from_le_bytes(rest.try_into().ok()?) };
+    Some((PartitionId::new(partition), AckToken::from_bytes(token)?))
 }
 
 pub(super) fn invalid(receipt: &str) -> SqsError {
@@ -33,9 +46,12 @@ pub(super) fn invalid(receipt: &str) -> SqsError {
 }
 
 /// A handle deletes its offset even without a lease, so a damaged one, or that of another queue, has to be recognized.
-fn checksum(topic: TopicId, token: &[u8]) -> [u8; 4] {
+fn checksum(queue: &SqsQueue, content: &[u8]) -> [u8; 4] {
     let mut sum = crc32fast::Hasher::new();
-    sum.update(&topic.to_bytes());
-    sum.update(token);
+    sum.update(&queue.topic.to_bytes());
+    if let Some(group) = &queue.named_group {
+        sum.update(group.as_bytes());
+    }
+    sum.update(content);
     sum.finalize().to_le_bytes()
 }

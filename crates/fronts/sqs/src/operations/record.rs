@@ -7,9 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use highwater_proto::v1;
 use highwater_service::queues::{Delivery, FROM_SOURCE};
-use highwater_service::sqs::NewRecord;
-use highwater_service::sqs::SqsQueue;
 use highwater_service::sqs::record::{as_text, earlier_receives, header, id_of, text_of};
+use highwater_service::sqs::{NewRecord, Position, SqsQueue};
 use highwater_types::Timestamp;
 use highwater_types::protocol_headers::{self, SQS_SENDER as SENDER, SQS_SOURCE as SOURCE};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, GROUP_TTL, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
@@ -87,6 +86,7 @@ pub(super) fn to_message(queue: &SqsQueue, delivery: Delivery) -> ReceivedMessag
     });
     let group =
         record.key.as_deref().map(|key| as_text(key).map_or_else(|| BASE64_STANDARD.encode(key), str::to_owned));
+    let position = Position { partition: delivery.partition, offset: record.offset.unsigned_abs() };
     ReceivedMessage {
         message: Message {
             body,
@@ -95,8 +95,8 @@ pub(super) fn to_message(queue: &SqsQueue, delivery: Delivery) -> ReceivedMessag
             deduplication_id: owned(DEDUPLICATION_ID),
             trace_header: owned(TRACE_HEADER),
         },
-        sent: Sent { id: id_of(queue, record), ..receipt::sent(queue, record.offset.unsigned_abs()) },
-        receipt: receipt::receipt_of(queue.topic, delivery.token),
+        sent: Sent { id: id_of(queue, delivery.partition, record), ..receipt::sent(queue, position) },
+        receipt: receipt::receipt_of(queue, delivery.partition, delivery.token),
         sent_at: Timestamp::from_ms(record.timestamp_ms.unwrap_or(0)),
         sender: owned(SENDER),
         receives: earlier_receives(record).saturating_add(delivery.attempt),

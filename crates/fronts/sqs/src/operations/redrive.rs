@@ -17,6 +17,7 @@ impl Sqs {
         let reason = match self.service.queue(action, Operation::Write, &redrive.target) {
             Err(error) if error.code == ErrorCode::UnknownTopic => NO_TARGET,
             Err(error) => return Err(error.into()),
+            Ok(target) if target.named_group.is_some() => "Dead-letter queue must have been created over SQS",
             Ok(target) if target.is_fifo != queue.is_fifo => {
                 "Dead-letter queue must be same type of queue as the source"
             }

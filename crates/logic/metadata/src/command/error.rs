@@ -210,21 +210,18 @@ pub enum CommandError {
     InvalidToken { name: String, reason: &'static str },
     #[error("the cluster has reached the limit of {TOKENS_MAX} tokens; delete unused ones")]
     TooManyTokens,
-    /// The topic of an ordinary named queue cannot get a second partition.
-    #[error("topic '{name}' holds the AMQP queue {queue:?}, which needs exactly one partition; use another topic")]
-    TopicOfQueue {
-        name: TopicName,
-        /// The name of the queue.
-        queue: String,
-    },
-    /// The topic of an SQS queue cannot get a second partition.
-    #[error("topic '{name}' holds an SQS queue, which needs exactly one partition; use another topic")]
-    TopicOfSqsQueue { name: TopicName },
+    /// A queue cannot have both several partitions and one of its settings.
+    #[error("queue {queue:?} needs exactly one partition, because it has {setting}; do without one of the two")]
+    NeedsOnePartition { queue: String, setting: &'static str },
+    #[error("topic '{name}' holds a FIFO queue, whose message groups would lose their order in further partitions")]
+    TopicOfFifoQueue { name: TopicName },
+    #[error("'{name}' is the name of a queue that is attached to a topic; choose another name, or delete that queue")]
+    NameOfAttachedQueue { name: TopicName },
     #[error(
         "the setting '{setting}' of topic '{name}' follows from a policy for its stream; change that policy instead"
     )]
     SettingOfPolicy { name: TopicName, setting: crate::Setting },
-    #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
+    #[error("cannot create the SQS queue '{name}': {reason}")]
     TopicUnfitForSqs { name: TopicName, reason: &'static str },
     #[error("topic '{name}' cannot be like this: {reason}; use another topic")]
     UnfitForStream { name: TopicName, reason: &'static str },

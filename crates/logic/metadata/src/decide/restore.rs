@@ -22,6 +22,7 @@ pub(super) fn decide(
             Err(CommandError::TopicExists { name: name.clone() })
         }
         (RemainsCommand::Restore { name, origin }, Some(Remains { topic, is_expired: false, .. })) => {
+            super::sharing::check_name(image, name)?;
             let origin = Some(Arc::new(origin.clone()));
             let topic =
                 Topic { id: context.topic_id, name: name.clone(), origin, mirrored: None, ..Topic::clone(topic) };

@@ -46,6 +46,9 @@ pub(super) fn check_queue(image: &MetadataImage, binding: &Binding) -> Result<()
         Some(queue) if queue.is_for_endpoint && image.topology().subscription(&binding.source, name).is_none() => {
             "belongs to the subscription of an HTTP endpoint"
         }
+        Some(queue) if queue.is_attached() && binding.text(SUBSCRIPTION_ID).is_none() => {
+            "is attached to a topic, and cannot be subscribed; subscribe a queue with a topic of its own"
+        }
         // No client can create a queue with a dot in its name, such as that of an endpoint in another cluster.
         None if binding.text(SUBSCRIPTION_ID).is_none() || name.trim_end_matches(FIFO_SUFFIX).contains('.') => {
             "does not exist; create it first"

@@ -26,6 +26,7 @@ pub(super) fn create(
     if image.topic(&command.name).is_some() {
         return Err(CommandError::TopicExists { name: command.name.clone() });
     }
+    super::sharing::check_name(image, &command.name)?;
     let partitions = match command.partitions {
         0 => chosen.map_or(context.policy.partitions_default, |chosen| count(chosen).max(1)),
         asked => asked,
@@ -134,7 +135,7 @@ fn more_partitions(
         None => Err(CommandError::FewerPartitions { name: topic.name.clone(), now, asked }),
         Some(0) if chosen.is_none() => Ok(Vec::new()),
         Some(more) => {
-            super::topology::check_may_grow(image, topic)?;
+            super::sharing::check_may_grow(image, topic, context)?;
             match chosen {
                 Some(chosen) => manual::place(image, now..asked, topic.replicas, chosen, context),
                 None => Ok(place(image, Some(topic), context).place(more, topic.replicas)?),

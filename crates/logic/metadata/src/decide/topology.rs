@@ -3,7 +3,7 @@
 //! Invariants:
 //! - A durable queue and its own topic are created in one entry, and deleted in one entry. An adopted topic is neither changed
 //!   nor deleted.
-//! - A topic has at most one queue, and has one partition unless that queue is a stream.
+//! - A topic has at most one queue in each queue group.
 //! - No queue is in the memory of a node that is fenced or removed.
 
 use std::ops::RangeInclusive;
@@ -16,7 +16,8 @@ use highwater_routing::topology::{
 };
 use highwater_types::{FeatureLevel, NodeId, TopicName, limits};
 
-use super::{subscriptions, topics};
+use super::sharing::Circumstances;
+use super::{sharing, subscriptions, topics};
 use crate::{
     AlterTopic, CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, PlacementError, Reply,
     Setting, Topic, queue_names,
@@ -49,11 +50,12 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
             None => create_queue(image, queue, *may_adopt, context),
         };
     }
-    let (mut records, without_topic) = (Vec::new(), |queue: &Arc<Queue>| delete_own_topic(image, queue));
+    let mut records = Vec::new();
+    let belongings = |queue: &Arc<Queue>| sharing::deleted_with(image, queue);
     for change in changes {
         match &change {
-            Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(without_topic)),
-            Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(without_topic)),
+            Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(belongings)),
+            Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(belongings)),
             Change::Bound { vhost, binding } if vhost == SNS_VHOST && topology.sns_topic(&binding.source).is_some() => {
                 subscriptions::check_queue(image, binding)?
             }
@@ -61,6 +63,7 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
                 check_topic(image, name)?
             }
             Change::PolicySet { vhost, .. } | Change::PolicyDeleted { vhost, .. } => {
+                sharing::check_policy(image, vhost, &change)?;
                 records.extend(retention_of_streams(image, vhost, &change, context)?);
             }
             _ => {}
@@ -80,12 +83,22 @@ fn create_queue(image: &MetadataImage, asked: &Queue, may_adopt: bool, context: 
             let reason = format!("the cluster gets no heartbeats from node {node}; use another node");
             return Err(not_declared(RefusalKind::Unavailable, &queue, reason));
         }
+    } else if let Some(topic) = asked.attached_to() {
+        let topic = sharing::topic_to_attach(image, &queue, topic)?;
+        check_adoption(image, &queue, topic, may_adopt, context)?;
+        queue.home = Home::Topic(topic.id);
+        records.push(sharing::for_sqs(&queue, topic, context)?);
     } else {
         let name = TopicName::new(&queue_names::of_queue(&queue.vhost, &queue.name));
         let name = name.map_err(|error| not_declared(RefusalKind::Internal, &queue, error))?;
         let existing = image.topic(&name);
         match existing {
-            Some(topic) => check_adoption(image, &queue, topic, may_adopt)?,
+            Some(topic) => {
+                if queue.options.kind != QueueKind::Stream && image.sqs_queue_of_topic(topic.id).is_some() {
+                    queue = queue.as_defined_by_sqs()?;
+                }
+                check_adoption(image, &queue, topic, may_adopt, context)?;
+            }
             None => records = create_topic(image, &queue, name, context)?,
         }
         queue.home = Home::Topic(existing.map_or(context.topic_id, |topic| topic.id));
@@ -164,27 +177,49 @@ pub(super) fn within_policies(image: &MetadataImage, decision: Decision) -> Resu
     Ok(decision)
 }
 
-fn check_adoption(image: &MetadataImage, queue: &Queue, topic: &Topic, may_adopt: bool) -> Result<(), Refusal> {
-    let (name, partitions) = (&topic.name, topic.partition_count());
+fn check_adoption(
+    image: &MetadataImage,
+    queue: &Queue,
+    topic: &Topic,
+    may_adopt: bool,
+    context: &Context,
+) -> Result<(), Refusal> {
+    let name = &topic.name;
     if !may_adopt {
         let reason = format!("topic '{name}' exists, and the user has no permission to make it a queue");
         return Err(not_declared(RefusalKind::AccessRefused, queue, reason));
     }
-    let reason = if image.topology().queue_of_topic(topic.id).is_some() {
-        format!("topic '{name}' belongs to another queue; choose another name")
-    } else if queue.options.kind != QueueKind::Stream && image.sqs_queue_of_topic(topic.id).is_some() {
-        format!("topic '{name}' holds an SQS queue; use x-queue-type=stream or another name")
-    } else if queue.options.kind != QueueKind::Stream && partitions > 1 {
-        format!(
-            "topic '{name}' has {partitions} partitions, and a queue needs one; use x-queue-type=stream or another name"
-        )
-    } else if queue.topic_options()? != TopicOptions::default() {
-        format!(
-            "topic '{name}' exists and keeps its settings; remove the arguments about retention, segments and replicas"
-        )
-    } else {
+    let refusal = |reason: String| not_declared(RefusalKind::PreconditionFailed, queue, reason);
+    if image.topology().queue_at(topic.id, queue.group()).is_some() {
+        return Err(refusal(format!("topic '{name}' belongs to another queue; choose another name")));
+    }
+    if queue.is_defined_by_sqs() {
+        if image.is_for_endpoint(name.as_str()) {
+            return Err(refusal(format!("topic '{name}' belongs to the subscription of an HTTP endpoint")));
+        }
+        let level = context.require(image, FeatureLevel::SHARED_QUEUES, "sharing an SQS queue");
+        level.map_err(|error| refusal(error.to_string()))?;
+    }
+    if queue.options.kind != QueueKind::Stream && topic.partition_count() > 1 {
+        sharing::require_partitions(image, context).map_err(|error| refusal(error.to_string()))?;
+    }
+    if queue.topic_options()? != TopicOptions::default() {
+        return Err(refusal(format!(
+            "topic '{name}' exists and keeps its settings; remove the arguments about retention, segments, partitions and \
+             replicas"
+        )));
+    }
+    check_settings(image, queue, Circumstances::of(image, queue, topic))
+}
+
+/// Refuses a new queue that would get a setting, from its arguments or from a policy, that it cannot have.
+fn check_settings(image: &MetadataImage, queue: &Queue, circumstances: Circumstances) -> Result<(), Refusal> {
+    if circumstances.allow_everything() {
         return Ok(());
-    };
+    }
+    let governed = image.topology().governed(&Arc::new(queue.clone()));
+    let Some(reason) = circumstances.conflict(&governed) else { return Ok(()) };
+    let reason = format!("{reason}; remove that setting from its arguments or its policy");
     Err(not_declared(RefusalKind::PreconditionFailed, queue, reason))
 }
 
@@ -195,6 +230,8 @@ fn create_topic(
     context: &Context,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
     let (options, is_stream) = (image.topology().topic_options(queue)?, queue.options.kind == QueueKind::Stream);
+    let partitions = u32::try_from(options.partitions.unwrap_or(1)).unwrap_or(u32::MAX);
+    check_settings(image, queue, Circumstances::of_new_topic(partitions))?;
     let segment_bytes = if is_stream { options.segment_bytes } else { Some(SEGMENT_BYTES) };
     let own = [
         (Setting::MaxMessageBytes, Some(limits::BATCH_BYTES_MAX.to_string())),
@@ -208,7 +245,7 @@ fn create_topic(
         asked if asked > limits::REPLICAS_MAX => Err(CommandError::InvalidReplicas { asked }),
         _ => topics::create(
             image,
-            &CreateTopic { name, partitions: 1, replicas, settings, is_validate_only: false },
+            &CreateTopic { name, partitions, replicas, settings, is_validate_only: false },
             None,
             context,
         ),
@@ -221,13 +258,8 @@ fn create_topic(
     })
 }
 
-fn not_declared(kind: RefusalKind, queue: &Queue, reason: impl std::fmt::Display) -> Refusal {
+pub(super) fn not_declared(kind: RefusalKind, queue: &Queue, reason: impl std::fmt::Display) -> Refusal {
     Refusal::new(kind, format!("cannot declare {queue}: {reason}"))
-}
-
-fn delete_own_topic(image: &MetadataImage, queue: &Queue) -> Vec<MetadataRecord> {
-    let topic = queue.topic().filter(|_| !queue.is_adopted()).and_then(|topic| image.topic_by_id(topic));
-    topic.map(|topic| topics::deletion(image, topic)).unwrap_or_default()
 }
 
 fn check_topic(image: &MetadataImage, name: &str) -> Result<(), Refusal> {
@@ -240,15 +272,4 @@ fn check_topic(image: &MetadataImage, name: &str) -> Result<(), Refusal> {
 /// Returns the records that delete the queues in a node's memory, so that their clients can declare them at another node.
 pub(super) fn lost_with(image: &MetadataImage, node: NodeId) -> impl Iterator<Item = MetadataRecord> {
     image.topology().memory_queues(node).map(|queue| MetadataRecord::Topology(Change::QueueDeleted(queue.id)))
-}
-
-/// Refuses further partitions for the topic of a queue that would not deliver their records.
-pub(super) fn check_may_grow(image: &MetadataImage, topic: &Topic) -> Result<(), CommandError> {
-    match image.topology().queue_of_topic(topic.id).filter(|queue| queue.options.kind != QueueKind::Stream) {
-        Some(queue) => Err(CommandError::TopicOfQueue { name: topic.name.clone(), queue: queue.name.clone() }),
-        None if image.sqs_queue_of_topic(topic.id).is_some() => {
-            Err(CommandError::TopicOfSqsQueue { name: topic.name.clone() })
-        }
-        None => Ok(()),
-    }
 }

@@ -1,13 +1,19 @@
-//! The topics into which the cluster itself stores messages, because a binding or a rule for dead letters leads there.
+//! The topics into which the cluster itself stores messages: those of queues, and those to which a binding or a rule for
+//! dead letters leads.
 
 use std::collections::BTreeMap;
 
-use highwater_routing::topology::{Destination, SNS_VHOST};
+use highwater_routing::topology::{Destination, Queue, SNS_VHOST};
 use highwater_types::{TopicId, TopicName};
 
 use super::MetadataImage;
 
 impl MetadataImage {
+    /// Returns the number of partitions of a named queue. A queue in memory counts as one.
+    pub fn partition_count_of(&self, queue: &Queue) -> u32 {
+        queue.topic().and_then(|topic| self.topic_by_id(topic)).map_or(1, |topic| topic.partition_count())
+    }
+
     /// Returns these topics, each with the description of one route to it.
     pub fn routes_to_topics(&self) -> BTreeMap<TopicId, String> {
         let (topology, mut routes) = (&self.topology, BTreeMap::new());

@@ -2,20 +2,45 @@
 
 use std::sync::Arc;
 
-use highwater_routing::topology::{Binding, DEAD_LETTER_QUEUE, QUEUE_GROUP, QueueKind};
-use highwater_types::TopicId;
+use highwater_routing::topology::{Binding, DEAD_LETTER_QUEUE, DEFAULT_VHOST, QUEUE_GROUP, Queue, QueueKind};
+use highwater_types::{FeatureLevel, TopicId};
 
 use super::MetadataImage;
-use crate::{MoveProgress, SQS_GROUP, SigningKey, SqsQueue, Webhook};
+use crate::{MoveProgress, SQS_GROUP, SigningKey, SqsQueue, Topic, Webhook};
 
 impl MetadataImage {
     pub fn sqs_queue(&self, name: &str) -> Option<&Arc<SqsQueue>> {
         self.sqs_queues.get(name)
     }
 
-    /// Returns the SQS queue whose messages are in this topic.
+    /// Returns the queue that SQS has defined on this topic.
     pub fn sqs_queue_of_topic(&self, topic: TopicId) -> Option<&Arc<SqsQueue>> {
-        self.sqs_queue(self.topic_by_id(topic)?.name.as_str())
+        self.sqs_queue(self.topic_by_id(topic)?.name.as_str()).filter(|queue| queue.named_group.is_none())
+    }
+
+    /// Returns what SQS's clients see of a named queue, if they can use it.
+    pub fn sqs_queue_of(&self, queue: &Queue) -> Option<&Arc<SqsQueue>> {
+        let found = self.sqs_queue(&queue.name)?;
+        let is_same = queue.topic() == Some(found.topic) && queue.group() == found.group();
+        is_same.then_some(found)
+    }
+
+    /// Returns the named queue that SQS's clients get if they create a queue with this name.
+    pub fn named_queue_for_sqs(&self, name: &str) -> Option<&Arc<Queue>> {
+        let queue = self.topology.queue(DEFAULT_VHOST, name)?;
+        let has_group = queue.topic().is_some() && queue.options.kind != QueueKind::Stream;
+        (has_group && self.feature_level() >= FeatureLevel::SHARED_QUEUES).then_some(queue)
+    }
+
+    /// Removes the SQS queues of a topic that is deleted.
+    pub(super) fn remove_sqs_queues(&mut self, topic: &Topic) {
+        let attached = self.topology.queues_on(topic.id).filter(|queue| queue.is_attached());
+        for name in attached.map(|queue| queue.name.as_str()).chain([topic.name.as_str()]) {
+            // A standby may still have a topic whose name its source has since given to an attached queue.
+            if self.sqs_queues.get(name).is_some_and(|queue| queue.topic == topic.id) {
+                self.sqs_queues.remove_mut(name);
+            }
+        }
     }
 
     /// Returns the queue group of the named queue or SQS queue for which a topic was created.
@@ -65,7 +90,7 @@ impl MetadataImage {
     pub fn redrive_target(&self, source: &SqsQueue) -> Option<&Arc<SqsQueue>> {
         match source.is_for_endpoint {
             true => self.dead_letter_queue_of(self.topology.subscriptions_of(source.name.as_str()).next()?),
-            false => self.sqs_queue(&source.redrive.as_ref()?.target),
+            false => self.sqs_queue(&source.redrive.as_ref()?.target).filter(|target| target.named_group.is_none()),
         }
     }
 

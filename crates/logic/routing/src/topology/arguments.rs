@@ -11,7 +11,7 @@ use highwater_types::{codes, message};
 use self::QueueKind::{Classic, Quorum, Stream};
 use super::equivalence::type_name;
 use super::{failed, limits};
-use crate::extensions::{CONSUMER_TIMEOUT, QUEUE_TYPE};
+use crate::extensions::{CONSUMER_TIMEOUT, INITIAL_PARTITIONS, QUEUE_TYPE};
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
@@ -52,7 +52,7 @@ const KNOWN: [(&str, &[QueueKind]); 23] = [
 
 /// Returns whether an argument means something to a kind of queue.
 pub(super) fn is_known_to(name: &str, kind: QueueKind) -> bool {
-    KNOWN.iter().any(|(known, kinds)| *known == name && kinds.contains(&kind))
+    name == INITIAL_PARTITIONS || KNOWN.iter().any(|(known, kinds)| *known == name && kinds.contains(&kind))
 }
 
 /// Returns the arguments in which two declarations of a queue have to agree.
@@ -173,6 +173,8 @@ impl QueueOptions {
 pub struct TopicOptions {
     /// The most replicas; a smaller cluster has one on each node.
     pub replicas: Option<u64>,
+    /// The number of partitions with which the topic is created.
+    pub partitions: Option<u64>,
     /// The age up to which a stream retains messages.
     pub retention_ms: Option<u64>,
     /// The size up to which a stream retains messages.
@@ -253,13 +255,15 @@ impl<'a> Arguments<'a> {
     }
 
     pub(super) fn topic_options(&self, kind: QueueKind) -> Result<TopicOptions, Refusal> {
+        let partitions = self.number(INITIAL_PARTITIONS, 1, u64::MAX)?;
         if kind != Stream {
             let replicas = self.number("x-quorum-initial-group-size", 1, u64::MAX)?;
-            return Ok(TopicOptions { replicas, ..TopicOptions::default() });
+            return Ok(TopicOptions { replicas, partitions, ..TopicOptions::default() });
         }
         let age = |text| age_ms(text).ok_or_else(|| self.invalid("x-max-age", "invalid_max_age"));
         Ok(TopicOptions {
             replicas: self.number("x-initial-cluster-size", 1, u64::MAX)?,
+            partitions,
             retention_ms: self.text("x-max-age")?.map(age).transpose()?,
             retention_bytes: self.number("x-max-length-bytes", 0, u64::MAX)?,
             segment_bytes: self.number("x-stream-max-segment-size-bytes", 0, u64::MAX)?,
@@ -303,7 +307,7 @@ impl<'a> Arguments<'a> {
         found.map(|(_, meaning)| Some(*meaning)).ok_or_else(|| self.invalid(name, why(given)))
     }
 
-    fn text(&self, name: &str) -> Result<Option<&'a str>, Refusal> {
+    pub(super) fn text(&self, name: &str) -> Result<Option<&'a str>, Refusal> {
         let text = self.typed(name, Value::as_str)?;
         limits::check_name(&format!("argument '{name}'"), text.unwrap_or_default())?;
         Ok(text)

@@ -118,7 +118,10 @@ impl fmt::Display for Change {
             Self::QueueDeclared(queue) => {
                 write!(f, "queue-declared queue={} vhost={:?} name={:?}", queue.id, queue.vhost, queue.name)?;
                 match queue.home {
-                    Home::Topic(topic) => write!(f, " topic={topic}"),
+                    Home::Topic(topic) => match &queue.other_group {
+                        Some(group) => write!(f, " topic={topic} group={group:?}"),
+                        None => write!(f, " topic={topic}"),
+                    },
                     Home::Memory { node, .. } => write!(f, " node={node}"),
                 }
             }
@@ -170,10 +173,11 @@ impl Topology {
         }
     }
 
-    /// Removes the queue of a deleted topic, and the bindings to that topic.
+    /// Removes the queues of a deleted topic, and the bindings to that topic.
     pub fn remove_topic(&mut self, id: TopicId, name: &TopicName) {
-        if let Some(queue) = self.queue_of_topic(id) {
-            self.remove_queue(queue.id);
+        let queues: Vec<QueueId> = self.queues_on(id).map(|queue| queue.id).collect();
+        for queue in queues {
+            self.remove_queue(queue);
         }
         let topic = Destination::Topic(name.to_string());
         for (vhost, _) in self.vhosts.clone().iter().filter(|(_, vhost)| vhost.is_bound(&topic)) {
@@ -235,7 +239,11 @@ impl Topology {
         self.within(&queue.vhost, |it| it.put_queue(queue));
         self.queues.insert_mut(queue.id, Arc::clone(queue));
         match queue.home {
-            Home::Topic(topic) => self.by_topic.insert_mut(topic, Arc::clone(queue)),
+            Home::Topic(topic) => {
+                let mut groups = self.by_topic.get(&topic).cloned().unwrap_or_default();
+                groups.insert_mut(queue.group().to_owned(), Arc::clone(queue));
+                self.by_topic.insert_mut(topic, groups);
+            }
             Home::Memory { node, .. } => self.in_memory.insert_mut((node, queue.owner, queue.id), Arc::clone(queue)),
         }
     }
@@ -245,8 +253,16 @@ impl Topology {
         self.within(&queue.vhost, |it| it.remove(Destination::Queue(queue.name.clone())));
         self.queues.remove_mut(&id);
         match queue.home {
-            Home::Topic(topic) => self.by_topic.remove_mut(&topic),
-            Home::Memory { node, .. } => self.in_memory.remove_mut(&(node, queue.owner, id)),
-        };
+            Home::Topic(topic) => {
+                let Some(groups) = self.by_topic.get_mut(&topic) else { return };
+                groups.remove_mut(queue.group());
+                if groups.is_empty() {
+                    self.by_topic.remove_mut(&topic);
+                }
+            }
+            Home::Memory { node, .. } => {
+                self.in_memory.remove_mut(&(node, queue.owner, id));
+            }
+        }
     }
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use highwater_types::{codes, message};
 
+pub(super) use self::keys::INITIAL_PARTITIONS_KEY;
 pub use self::keys::is_policy_key;
 use self::pattern::Stored;
 use super::arguments::{Arguments, TopicOptions};
@@ -214,11 +215,17 @@ impl Topology {
 
     /// Returns the policies of a queue of this kind; without a kind, those of an exchange.
     pub fn applied(&self, vhost: &str, name: &str, kind: Option<QueueKind>) -> Applied {
+        if kind.is_some() && self.queue(vhost, name).is_some_and(|queue| queue.is_defined_by_sqs()) {
+            return Applied::default();
+        }
         self.vhosts.get(vhost).map(|it| it.policies.applied(name, kind)).unwrap_or_default()
     }
 
-    /// Returns a queue with the options that follow from its arguments and its policies.
+    /// Returns a queue with the options that follow from its arguments and its policies. No policy governs SQS's queues.
     pub fn governed(&self, queue: &Arc<Queue>) -> Arc<Queue> {
+        if queue.is_defined_by_sqs() {
+            return Arc::clone(queue);
+        }
         let table = self.effective_arguments(queue);
         match (Arguments { table: &table, of: "" }).options_of(queue.options.kind) {
             Ok(options) if options != queue.options => Arc::new(Queue { options, ..Queue::clone(queue) }),

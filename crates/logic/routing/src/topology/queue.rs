@@ -8,6 +8,7 @@ use highwater_types::{NodeId, TopicId, message, oneof};
 use super::arguments::{self, Arguments, QueueKind, QueueOptions, TopicOptions};
 use super::equivalence::Comparison;
 use super::{Creator, RESERVED_PREFIX, check_unreserved, failed, limits, named};
+use crate::extensions::QUEUE_TOPIC;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::Table;
 
@@ -97,12 +98,14 @@ pub struct Queue {
     pub home: Home,
     /// The user who has declared it.
     pub creator: Creator,
+    /// Its queue group, unless that is the usual one; see [`Queue::group`]. Needs feature level 25.
+    pub other_group: Option<String>,
 }
 
 message! {
     Queue {
         id = 1, vhost = 2, name = 3, is_durable = 4, is_auto_delete = 5, owner = 6, arguments = 7, options = 8, home = 9,
-        creator = 10,
+        creator = 10, other_group = 11,
     }
 }
 
@@ -159,6 +162,10 @@ impl Queue {
         comparison.property("durable", received.is_durable, self.is_durable)?;
         comparison.property("auto_delete", received.is_auto_delete, self.is_auto_delete)?;
         comparison.property("x-queue-type", received.options.kind.name(), self.options.kind.name())?;
+        // Workers declare an attached queue without knowing its topic.
+        if received.arguments.get(QUEUE_TOPIC).is_some() {
+            comparison.argument(QUEUE_TOPIC, &received.arguments, &self.arguments)?;
+        }
         arguments::known().try_for_each(|name| comparison.argument(name, &received.arguments, &self.arguments))
     }
 }
@@ -204,7 +211,7 @@ impl DeclareQueue {
         };
         let Self { is_auto_delete, is_exclusive, arguments, .. } = self;
         let (vhost, owner) = (vhost.to_owned(), is_exclusive.then_some(by));
-        Ok(Queue {
+        let queue = Queue {
             id,
             vhost,
             name,
@@ -215,7 +222,9 @@ impl DeclareQueue {
             options,
             home,
             creator: Creator::default(),
-        })
+            other_group: None,
+        };
+        queue.attached_as_declared()
     }
 
     /// Refuses the properties that quorum queues and streams cannot have.

@@ -8,11 +8,13 @@ use highwater_types::shares::MemoryState;
 use highwater_types::{FeatureLevel, oneof};
 
 use super::limits::{self, check_room};
+use super::policy::INITIAL_PARTITIONS_KEY;
 use super::usage::Measure;
 use super::vhost::Vhost;
 use super::{Binding, Change, Creator, Destination, Exchange, ExchangeKind, Policy, Queue, QueueId, Topology};
 use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_exchange, no_queue, no_vhost};
 use super::{VhostSettings, hashing};
+use crate::extensions::{INITIAL_PARTITIONS, QUEUE_TOPIC};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::selector::Selector;
 use crate::table::Table;
@@ -118,11 +120,20 @@ impl Request {
     /// Returns the feature level from which all nodes know the request, and what needs that level.
     pub fn needed_level(&self) -> (FeatureLevel, &'static str) {
         if let Self::DeclareQueue { queue, .. } = self
+            && let Some(name) =
+                [QUEUE_TOPIC, INITIAL_PARTITIONS].into_iter().find(|it| queue.arguments.get(it).is_some())
+        {
+            return (FeatureLevel::SHARED_QUEUES, name);
+        }
+        if let Self::DeclareQueue { queue, .. } = self
             && let Some(argument) = queue.options.newer_argument()
         {
             return (FeatureLevel::SEVENTEEN, argument);
         }
         match self {
+            Self::SetPolicy { policy, .. } if policy.definition.get(INITIAL_PARTITIONS_KEY).is_some() => {
+                (FeatureLevel::SHARED_QUEUES, INITIAL_PARTITIONS_KEY)
+            }
             Self::SetPolicy { .. } | Self::DeletePolicy { .. } => (FeatureLevel::SEVENTEEN, "a policy"),
             Self::ConfigureVhost { .. } => (FeatureLevel::SEVENTEEN, "a setting of a virtual host"),
             Self::DeclareExchange { exchange, .. } if ExchangeKind::NEWER.contains(&exchange.kind) => {

@@ -11,7 +11,7 @@ use highwater_routing::extensions::{
 };
 use highwater_routing::misuse::Misuse;
 use highwater_routing::table::Table;
-use highwater_routing::topology::{QUEUE_GROUP, QueueKind, no_queue};
+use highwater_routing::topology::{QueueKind, no_queue};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{FeatureLevel, Operation};
 
@@ -39,13 +39,23 @@ pub struct Consume {
 pub(super) struct Consumer {
     pub(super) tag: Arc<str>,
     pub(super) needs_ack: bool,
-    /// `None` for a stream.
+    /// What the first partition of its queue was asked for.
+    pub(super) subscription: Subscription,
+    /// The host of that partition; `None` for a stream.
     pub(super) address: Option<Address>,
     pub(super) unacked: Arc<AtomicU64>,
     /// The timeout that applies in place of that of its queue.
     pub(super) timeout_ms: Option<u64>,
     _place: BytePermit,
     _work: Option<Arc<Work>>,
+}
+
+/// The outcome of a subscription, with the fields of its [`Consumer`].
+#[derive(Default)]
+struct Subscribed {
+    address: Option<Address>,
+    subscription: Subscription,
+    timeout_ms: Option<u64>,
 }
 
 impl Channel {
@@ -68,12 +78,22 @@ impl Channel {
                 arguments: shown(&request.arguments),
             })?;
             self.last_consumer += 1;
-            let (address, timeout_ms) = self.subscribe(self.last_consumer, &request).await?;
+            let Subscribed { address, subscription, timeout_ms } = self.subscribe(self.last_consumer, &request).await?;
             let image = self.service.router.image();
-            let topic =
-                image.topology().queue(self.connection.virtual_host().name(), &request.queue).and_then(|it| it.topic());
-            let _work = topic.map(|id| self.service.note_worker(Some(id), QUEUE_GROUP, self.connection.client()));
-            let consumer = Consumer { tag: Arc::clone(&tag), needs_ack, address, unacked, timeout_ms, _place, _work };
+            let queue = image.topology().queue(self.connection.virtual_host().name(), &request.queue);
+            let _work = queue
+                .filter(|queue| queue.topic().is_some())
+                .map(|queue| self.service.note_worker(queue.topic(), queue.group(), self.connection.client()));
+            let consumer = Consumer {
+                tag: Arc::clone(&tag),
+                needs_ack,
+                subscription,
+                address,
+                unacked,
+                timeout_ms,
+                _place,
+                _work,
+            };
             self.consumers.insert(self.last_consumer, consumer);
             Ok(tag)
         })
@@ -100,31 +120,32 @@ impl Channel {
         }
     }
 
-    /// Returns the host of the consumer, and its timeout.
-    async fn subscribe(&mut self, consumer: ConsumerId, request: &Consume) -> Result<(Option<Address>, Option<u64>)> {
+    /// Subscribes to the first partition of a queue. Its host reports the others.
+    async fn subscribe(&mut self, consumer: ConsumerId, request: &Consume) -> Result<Subscribed> {
         let (queue, address) = if request.queue == REPLY_TO {
             self.open_replies(request)?
         } else {
             let queue = self.connection.virtual_host().queue_for("consume", Operation::Read, &request.queue)?;
-            (Arc::clone(&queue), Address::Queue { id: queue.id })
+            (Arc::clone(&queue), Address::of(queue.id, 0))
         };
         if queue.options.kind == QueueKind::Stream {
             self.links.until_stored().await;
             let stream =
                 StreamConsumer::start(&self.service, &queue, consumer, request, self.deliveries.prefetch).await?;
             self.streams.push_back(stream);
-            return Ok((None, None));
+            return Ok(Subscribed::default());
         }
         let Consume { needs_ack, is_exclusive, .. } = *request;
         let (priority, since) = (priority_of(&queue, &request.arguments)?, self.service.clock.now().as_ms());
         // The host of an earlier release cannot take messages back.
         let timeout_ms =
             timeout_ms_of(&queue, &request.arguments)?.filter(|_| self.service.is_at(FeatureLevel::SEVENTEEN));
-        let call = Call::Subscribe(Subscription { consumer, needs_ack, is_exclusive, priority, since });
-        match self.links.call(address, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
-            true => Err(Misuse::InExclusiveUse(&queue).into()),
-            false => Ok((Some(address), timeout_ms)),
+        let subscription = Subscription { consumer, needs_ack, is_exclusive, priority, since, credit: None };
+        let answer = self.links.call(address, Call::Subscribe(subscription)).await?;
+        if answer.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
+            return Err(Misuse::InExclusiveUse(&queue).into());
         }
+        Ok(Subscribed { address: Some(address), subscription, timeout_ms })
     }
 
     pub(super) async fn unsubscribe(&mut self, consumer: ConsumerId) {
@@ -140,6 +161,7 @@ impl Channel {
     pub(super) fn remove_consumer(&mut self, id: ConsumerId) -> Option<Arc<str>> {
         let tag = self.consumers.remove(&id)?.tag;
         self.streams.retain(|stream| stream.id != id);
+        self.end_spread(id);
         self.return_unsent();
         self.connection
             .with_info(|info| info.consumers.retain(|one| one.channel != self.info.number || one.tag != tag));

@@ -12,7 +12,7 @@ use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_routing::topology::QUEUE_GROUP;
+use highwater_routing::topology::{Queue, QueueId};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{FeatureLevel, Offset, Operation, QuotaKind};
 use tokio::time::{Sleep, sleep};
@@ -20,7 +20,7 @@ use tokio::time::{Sleep, sleep};
 use super::{Channel, Event};
 use crate::messaging::Result;
 use crate::messaging::operate::{call, check_not_stream};
-use crate::messaging::protocol::{Address, Call, ConsumerId, Item, NO_CONSUMER, Verdict};
+use crate::messaging::protocol::{Address, Answer, Call, ConsumerId, Item, NO_CONSUMER, Verdict};
 use crate::traces::{Delivered, TRACEPARENT};
 
 /// The most queues for whose dead letters a `get` or a count waits.
@@ -99,16 +99,18 @@ impl Channel {
         Box::pin(async move {
             let queue = self.connection.virtual_host().queue_for("get", Operation::Read, queue)?;
             check_not_stream(&queue, Misuse::GetOnStream)?;
-            queue.topic().into_iter().for_each(|id| self.service.note_poll(id, QUEUE_GROUP, self.connection.client()));
+            queue
+                .topic()
+                .into_iter()
+                .for_each(|id| self.service.note_poll(id, queue.group(), self.connection.client()));
             while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
                 sleep(pause).await;
             }
             // A loop that refuses the messages of one queue must not wait for each dead letter.
-            let address = Address::Queue { id: queue.id };
-            self.await_dead_letters(Some(address)).await;
-            let mut answer = call(&mut self.links, &queue, Call::Get {}).await?;
+            self.await_dead_letters(Some(queue.id)).await;
+            let (mut address, mut answer) = self.get_from_any(&queue).await?;
             if answer.item.is_none() && !answer.is_refused && self.await_dead_letters(None).await {
-                answer = call(&mut self.links, &queue, Call::Get {}).await?;
+                (address, answer) = self.get_from_any(&queue).await?;
             }
             if answer.is_refused {
                 let text = format!(
@@ -122,10 +124,31 @@ impl Channel {
         })
     }
 
+    /// Asks the partitions in turn until one has a message. The answer counts what waits in all of them.
+    async fn get_from_any(&mut self, queue: &Queue) -> Result<(Address, Answer)> {
+        let count = self.service.router.image().partition_count_of(queue);
+        self.get_turn = self.get_turn.wrapping_add(1);
+        let first = u32::try_from(self.get_turn % u64::from(count)).unwrap_or(0);
+        let mut found = (Address::of(queue.id, first), Answer::default());
+        let mut ready = 0;
+        for partition in (first..count).chain(0..first) {
+            let has_outcome = found.1.item.is_some() || found.1.is_refused;
+            let request = if has_outcome { Call::Status { is_use: false } } else { Call::Get {} };
+            let answer = call(&mut self.links, queue, partition, request).await?;
+            ready += answer.status.ready;
+            if !has_outcome {
+                found = (Address::of(queue.id, partition), answer);
+            }
+        }
+        found.1.status.ready = ready;
+        Ok(found)
+    }
+
     /// Lets the dead letters that the channel has caused arrive, apart from those of one queue, because programs look for
     /// them at once. Returns whether there may have been any.
-    pub(super) async fn await_dead_letters(&mut self, except: Option<Address>) -> bool {
-        let queues: Vec<_> = self.deliveries.refused_in.extract_if(.., |queue| Some(*queue) != except).collect();
+    pub(super) async fn await_dead_letters(&mut self, except: Option<QueueId>) -> bool {
+        let is_awaited = |address: &Address| except.is_none() || address.queue() != except;
+        let queues: Vec<_> = self.deliveries.refused_in.extract_if(.., is_awaited).collect();
         if queues.is_empty() || !self.service.is_at(FeatureLevel::SEVENTEEN) {
             return false;
         }
@@ -190,12 +213,26 @@ impl Channel {
     pub(super) fn arrive(&mut self, address: Address, item: Item) {
         match self.consumers.get(&item.consumer).map(|_| address) {
             Some(Address::Replies { .. }) => self.deliveries.uncounted.push_back((address, item)),
+            Some(_) if self.spread.has(item.consumer) => self.spread.add(address, item),
             Some(_) => self.deliveries.counted.push_back((address, item)),
-            None => {
-                self.links.taken(address, item.bytes);
-                self.links.settle(address, Verdict::Unsent, vec![item.offset]);
-            }
+            None => self.give_back(address, &item),
         }
+    }
+
+    /// Returns a message that the client has not got to its host.
+    pub(super) fn give_back(&mut self, address: Address, item: &Item) {
+        self.links.taken(address, item.bytes);
+        self.links.settle(address, Verdict::Unsent, vec![item.offset]);
+    }
+
+    /// Returns how many more messages a consumer may get; `None` if no prefetch applies to it.
+    pub(super) fn room_of(&self, id: ConsumerId) -> Option<usize> {
+        let consumer = self.consumers.get(&id).filter(|consumer| consumer.needs_ack)?;
+        let Deliveries { prefetch, shared_prefetch, with_consumers, .. } = self.deliveries;
+        let unacked = usize::try_from(consumer.unacked.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
+        let own = (prefetch > 0).then(|| usize::from(prefetch).saturating_sub(unacked));
+        let shared = (shared_prefetch > 0).then(|| usize::from(shared_prefetch).saturating_sub(with_consumers));
+        own.into_iter().chain(shared).min()
     }
 
     /// Gives back the messages that have arrived for a consumer that has ended.
@@ -212,26 +249,32 @@ impl Channel {
         }
         let Deliveries { shared_prefetch, with_consumers, last_tag, .. } = &self.deliveries;
         let (has_room, first) = (*shared_prefetch == 0 || *with_consumers < usize::from(*shared_prefetch), *last_tag);
-        // The three sources take turns.
-        (first..first + 3).find_map(|turn| {
-            let source = match turn % 3 {
+        // The four sources take turns.
+        (first..first + 4).find_map(|turn| {
+            let source = match turn % 4 {
                 0 => &mut self.deliveries.uncounted,
                 1 if has_room => &mut self.deliveries.counted,
                 2 if has_room => return self.next_of_streams(context),
+                3 => return self.next_of_spread(context),
                 _ => return None,
             };
             let Poll::Ready(permit) = self.memory.poll_take(context, source.front()?.1.bytes) else { return None };
             let (address, item) = source.pop_front()?;
-            let (consumer, needs_ack) =
-                self.consumers.get(&item.consumer).map(|one| (Arc::clone(&one.tag), one.needs_ack))?;
-            Some(Event::Deliver { consumer, delivery: self.pass_on(address, item, needs_ack, permit) })
+            self.deliver(address, item, permit)
         })
+    }
+
+    pub(super) fn deliver(&mut self, address: Address, item: Item, permit: Option<BytePermit>) -> Option<Event> {
+        let consumer = self.consumers.get(&item.consumer)?;
+        let tag = Arc::clone(&consumer.tag);
+        let needs_ack = consumer.needs_ack;
+        Some(Event::Deliver { consumer: tag, delivery: self.pass_on(address, item, needs_ack, permit) })
     }
 
     /// Returns whether deliveries have to wait for the client's quota. Other channels may have used it up.
     fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
         let Deliveries { quota_pause, counted, uncounted, .. } = &mut self.deliveries;
-        if counted.is_empty() && uncounted.is_empty() && self.streams.is_empty() {
+        if counted.is_empty() && uncounted.is_empty() && self.streams.is_empty() && !self.spread.has_messages() {
             return false;
         }
         while quota_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
@@ -292,7 +335,9 @@ impl Channel {
     }
 
     fn trace(&self, address: Address, item: &Item) -> Option<()> {
-        let (tracer, Address::Queue { id }) = (Some(self.service.tracer()).filter(|it| it.is_on())?, address) else {
+        let (tracer, Address::Queue { id, partition }) =
+            (Some(self.service.tracer()).filter(|it| it.is_on())?, address)
+        else {
             return None;
         };
         let value = Some(item.message.properties.headers.as_ref()?.get(TRACEPARENT)?.to_string().into());
@@ -302,7 +347,7 @@ impl Channel {
         let queue = image.topology().queue_by_id(id)?;
         let name =
             queue.topic().and_then(|topic| image.topic_by_id(topic)).map_or(&*queue.name, |topic| topic.name.as_str());
-        tracer.deliver((name, 0), Some(QUEUE_GROUP), Delivered::Record(&record));
+        tracer.deliver((name, partition.get()), Some(queue.group()), Delivered::Record(&record));
         Some(())
     }
 

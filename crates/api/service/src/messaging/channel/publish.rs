@@ -72,9 +72,10 @@ impl Channel {
 
     /// Sends a message to its queues. Waits only for the client's quota, and for routing that takes long.
     pub async fn publish(&mut self, mut publish: Publish) -> Result<()> {
+        self.publish_turn = self.publish_turn.wrapping_add(1);
         let (addresses, delay) = match self.prepare(&mut publish.message)? {
             Some(reply) => (vec![reply], Delay::default()),
-            None => self.connection.virtual_host().route_publication(&mut publish.message).await?,
+            None => self.connection.virtual_host().route_publication(&mut publish.message, self.publish_turn).await?,
         };
         let outgoing = Outgoing { publish, addresses, delay };
         if !std::mem::take(&mut self.is_prepaid) {

@@ -81,6 +81,7 @@ impl Channel {
             options: QueueOptions::default(),
             home: Home::Memory { node: self.service.router.node(), incarnation: self.service.incarnation() },
             creator: self.connection.virtual_host().creator(),
+            other_group: None,
         })
     }
 }

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use highwater_broker::planted::{Bug, is_planted};
 use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
-use highwater_routing::topology::{QUEUE_GROUP, QueueKind, QueueOptions};
+use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
 use highwater_runtime::admission::ByteBudget;
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
@@ -94,7 +95,16 @@ impl Incoming {
     }
 
     /// Appends the headers that the queue adds to those of the message.
-    fn own_headers(&self, now: Timestamp, topic: &str, level: FeatureLevel, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
+    fn own_headers(
+        &self,
+        now: Timestamp,
+        topic: &str,
+        queue: Option<&Queue>,
+        level: FeatureLevel,
+        out: &mut Vec<(Cow<'static, str>, Bytes)>,
+    ) {
+        let group = queue.map_or(QUEUE_GROUP, Queue::group);
+        let is_attached = queue.is_some_and(Queue::is_attached);
         let Publication { message, delay_ms, .. } = &self.publication;
         let mut for_all_ms = self.lifetime_ms();
         let mut for_queue_ms = None;
@@ -105,7 +115,8 @@ impl Incoming {
         let own = [
             (headers::DELIVER_AT, self.deliver_at(now).map(|at| at.as_ms().to_string())),
             (headers::TTL, for_all_ms.map(|ms| ms.to_string())),
-            (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{topic}/{QUEUE_GROUP}/{ms}"))),
+            (headers::GROUP_TTL, for_queue_ms.map(|ms| format!("{topic}/{group}/{ms}"))),
+            (headers::QUEUE, is_attached.then(|| headers::queue_address(topic, group))),
             (headers::PRIORITY_LEVEL, self.priority.map(|level| level.to_string())),
             (FROM_SOURCE, message.properties.is_from_failover.then(|| "true".to_owned())),
         ];
@@ -117,8 +128,8 @@ impl Incoming {
 pub(super) struct Appender {
     service: Service,
     pub(super) replica: LocalReplica,
-    /// True if the routing key becomes the key of the record, as it does everywhere but in a queue.
-    pub(super) has_keys: bool,
+    /// The queue that the messages are for, unless they are for the topic itself.
+    queue: Option<Arc<Queue>>,
     /// The latest death among the dead letters that have come as repetitions.
     pub(super) repeated_until: Option<Timestamp>,
     in_flight: VecDeque<(PendingAppend, Vec<Incoming>)>,
@@ -131,22 +142,18 @@ pub(super) struct Appender {
 
 impl Appender {
     /// Fails unless this node leads the partition.
-    pub(super) fn open(service: &Service, id: TopicPartition, has_keys: bool) -> Result<Self> {
+    pub(super) fn open(service: &Service, id: TopicPartition, queue: Option<Arc<Queue>>) -> Result<Self> {
         let topic = service.router.image().topic_by_id(id.topic).cloned().ok_or_else(not_here)?;
         let handle = service.router.open_partition(id).ok_or_else(not_here)?;
         let replica = LocalReplica { topic, partition: id.partition, handle };
         replica.check_leader()?;
         let (repeated_until, in_flight, held_back, guard, move_guards) = Default::default();
-        Ok(Self {
-            service: service.clone(),
-            replica,
-            has_keys,
-            repeated_until,
-            in_flight,
-            held_back,
-            guard,
-            move_guards,
-        })
+        Ok(Self { service: service.clone(), replica, queue, repeated_until, in_flight, held_back, guard, move_guards })
+    }
+
+    /// Returns whether the routing key becomes the key of the record, as it does everywhere but in a queue.
+    pub(super) const fn has_keys(&self) -> bool {
+        self.queue.is_none()
     }
 
     /// Leaves the publications that are to be appended now. Those that were held back come first if there is room again.
@@ -234,11 +241,11 @@ impl Appender {
         let level = self.replica.handle.replica().feature_level();
         for incoming in batch {
             let message = &incoming.publication.message;
-            as_stored(message, self.has_keys).record_headers(&mut found);
-            incoming.own_headers(now, self.replica.topic.name.as_str(), level, &mut found);
+            as_stored(message, self.has_keys()).record_headers(&mut found);
+            incoming.own_headers(now, self.replica.topic.name.as_str(), self.queue.as_deref(), level, &mut found);
             headers.clear();
             headers.extend(found.drain(..).map(|(name, value)| (name, Some(value))));
-            let key = Some(message.routing_key.as_bytes()).filter(|key| self.has_keys && !key.is_empty());
+            let key = Some(message.routing_key.as_bytes()).filter(|key| self.has_keys() && !key.is_empty());
             builder.append(now, key, Some(&message.body), &headers)?;
         }
         builder.finish()

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use highwater_broker::queues::Lent;
 use highwater_groups::queue::AckToken;
-use highwater_types::Offset;
+use highwater_types::{Offset, PartitionId, partitioner};
 use tokio::time::Instant;
 
 use crate::messaging::protocol::{ConsumerId, LinkId, Subscription, WINDOW_BYTES, WINDOW_BYTES_FREE};
@@ -41,6 +41,7 @@ struct Consumer {
 #[derive(Default)]
 pub(super) struct Consumers {
     is_single_active: bool,
+    partition: PartitionId,
     holders: BTreeMap<LinkId, Holder>,
     consumers: BTreeMap<Key, Consumer>,
     /// The consumers of the current round: the highest priority first, and then the one that has waited longest.
@@ -53,8 +54,8 @@ pub(super) struct Consumers {
 }
 
 impl Consumers {
-    pub(super) fn new(is_single_active: bool) -> Self {
-        Self { is_single_active, ..Self::default() }
+    pub(super) fn new(is_single_active: bool, partition: PartitionId) -> Self {
+        Self { is_single_active, partition, tick: u32::MAX.into(), ..Self::default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -136,9 +137,35 @@ impl Consumers {
             return false;
         }
         self.tick += 1;
-        let consumer = Consumer { subscription, unsettled: 0, joined: self.tick, served: self.tick };
+        let consumer = Consumer {
+            subscription,
+            unsettled: 0,
+            joined: self.tick,
+            served: self.first_turn(link, subscription.consumer),
+        };
         self.consumers.insert((link, subscription.consumer), consumer);
         true
+    }
+
+    /// Each further partition gives its consumers another order, or the first message of each would go to the same one.
+    fn first_turn(&self, link: LinkId, consumer: ConsumerId) -> u64 {
+        if self.partition.get() == 0 {
+            return self.tick;
+        }
+        let owner = self.holders.get(&link).map_or(0, |holder| holder.owner);
+        let bytes = [owner, consumer, self.partition.get().into()].map(u64::to_le_bytes);
+        partitioner::partition_of(bytes.as_flattened(), u32::MAX).get().into()
+    }
+
+    pub(super) fn set_credit(&mut self, key: Key, credit: Option<usize>) {
+        if let Some(consumer) = self.consumers.get_mut(&key) {
+            consumer.subscription.credit = credit;
+        }
+    }
+
+    /// Returns the links that have consumers.
+    pub(super) fn links(&self) -> BTreeSet<LinkId> {
+        self.consumers.keys().map(|(link, _)| *link).collect()
     }
 
     /// Removes a consumer. Its link keeps its messages.
@@ -158,6 +185,13 @@ impl Consumers {
             holder.window_used += bytes;
         }
         self.last_bytes = bytes;
+    }
+
+    /// Notes that a consumer was sent a message.
+    pub(super) fn use_credit(&mut self, key: Key) {
+        if let Some(credit) = self.consumers.get_mut(&key).and_then(|consumer| consumer.subscription.credit.as_mut()) {
+            *credit = credit.saturating_sub(1);
+        }
     }
 
     /// Returns the messages that all links have.
@@ -208,11 +242,12 @@ impl Consumers {
         const SMALLEST_BYTES: usize = 256;
         let (Some(holder), Some(consumer)) = (self.holders.get(&key.0), self.consumers.get(&key)) else { return 0 };
         let in_window = WINDOW_BYTES.saturating_sub(holder.window_used).div_ceil(self.last_bytes.max(SMALLEST_BYTES));
-        match holder.prefetch {
+        let room = match holder.prefetch {
             _ if holder.memory.is_waiting() => 0,
             1.. if consumer.subscription.needs_ack => holder.prefetch.saturating_sub(consumer.unsettled).min(in_window),
             _ => in_window,
-        }
+        };
+        consumer.subscription.credit.map_or(room, |credit| room.min(credit))
     }
 }
 
@@ -224,15 +259,13 @@ mod tests {
 
     /// Subscribes one consumer on each of the links 0, 1, …, given its prefetch, priority and time.
     fn consumers(is_single_active: bool, links: &[(usize, i64, i64)]) -> Consumers {
-        let mut consumers = Consumers::new(is_single_active);
+        let mut consumers = Consumers::new(is_single_active, PartitionId::new(0));
         for (link, &(prefetch, priority, since)) in (0..).zip(links) {
             consumers.attach(link, link, Lent::default(), prefetch, Reservation::default());
-            assert!(
-                consumers.subscribe(
-                    link,
-                    Subscription { consumer: 1, needs_ack: true, is_exclusive: false, priority, since }
-                )
-            );
+            assert!(consumers.subscribe(
+                link,
+                Subscription { consumer: 1, needs_ack: true, is_exclusive: false, priority, since, credit: None }
+            ));
         }
         consumers
     }
@@ -260,6 +293,22 @@ mod tests {
         assert_eq!(consumers.release(0, Offset::ZERO, now()), None);
         assert!(consumers.release(1, Offset::ZERO, now()).is_some());
         assert_eq!(deliver(&mut consumers, 5..8, 10), [1, 2, 0]);
+    }
+
+    #[test]
+    fn the_partitions_of_a_queue_do_not_all_begin_with_the_same_consumer() {
+        let mut first_served = [0; 4];
+        for partition in 0..40 {
+            let mut consumers = Consumers::new(false, PartitionId::new(partition));
+            for link in 0..4 {
+                consumers.attach(link, link, Lent::default(), 0, Reservation::default());
+                consumers.subscribe(link, Subscription { consumer: 1, ..Subscription::default() });
+            }
+            let served = deliver(&mut consumers, 0..4, 10);
+            assert_eq!(BTreeSet::from_iter(&served).len(), 4);
+            first_served[usize::try_from(served[0]).unwrap()] += 1;
+        }
+        assert!(first_served.iter().all(|count| *count >= 4), "{first_served:?}");
     }
 
     #[test]

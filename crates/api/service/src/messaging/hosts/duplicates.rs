@@ -52,7 +52,7 @@ impl Appender {
         let Some(since) = repeated.clone().map(|one| one.stamp.since).min() else { return Ok(()) };
         let wanted = repeated.map(|one| (id_of(&one.stamp), Arc::clone(&one.message))).collect();
         poll_fn(|context| self.poll_confirm(context, links)).await?;
-        let found = Box::pin(search(&self.replica.handle, since, wanted, self.has_keys)).await?;
+        let found = Box::pin(search(&self.replica.handle, since, wanted, self.has_keys())).await?;
         let stored = incoming.extract_if(.., |one| found.contains(&id_of(&one.publication.stamp)));
         links.confirm(&stored.map(|one| one.receipt()).collect::<Vec<_>>(), &Stored::Yes {});
         Ok(())

@@ -14,7 +14,7 @@ use crate::messaging::protocol::{Answer, Notice, QueueStatus, Request};
 use crate::service::Service;
 
 pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Attached) -> Result<()> {
-    let (mut appender, options) = (Appender::open(service, id, true)?, QueueOptions::default());
+    let (mut appender, options) = (Appender::open(service, id, None)?, QueueOptions::default());
     let handle = appender.replica.handle.clone();
     let mut leaderships = handle.leaderships();
     loop {

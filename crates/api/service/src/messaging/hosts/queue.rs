@@ -1,9 +1,10 @@
-//! The host of a queue. It works in rounds: it takes all requests that have arrived, stores the publications and
+//! The host of one partition of a queue. It works in rounds: it takes all requests that have arrived, stores the publications and
 //! settlements together, delivers, and then answers the calls.
 
 mod deliver;
 mod lifetime;
 mod limits;
+mod partitions;
 mod policies;
 mod settle;
 
@@ -14,10 +15,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_routing::topology::Queue;
-use highwater_types::Offset;
+use highwater_types::{Offset, PartitionId};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use self::lifetime::Lifetime;
+use self::partitions::Partitions;
 use self::settle::Settlements;
 use super::CHECK_INTERVAL;
 use super::appender::Incoming;
@@ -37,6 +39,8 @@ const END_TIMEOUT: Duration = Duration::from_millis(250);
 pub(super) struct QueueHost<'a> {
     service: &'a Service,
     queue: Arc<Queue>,
+    partition: PartitionId,
+    partitions: Partitions,
     links: &'a mut Attached,
     store: Store,
     consumers: Consumers,
@@ -63,15 +67,26 @@ pub(super) struct QueueHost<'a> {
 }
 
 impl<'a> QueueHost<'a> {
-    pub(super) async fn open(service: &'a Service, queue: Arc<Queue>, links: &'a mut Attached) -> Result<Box<Self>> {
-        let store = Store::open(service, &queue).await?;
+    pub(super) async fn open(
+        service: &'a Service,
+        queue: Arc<Queue>,
+        partition: PartitionId,
+        links: &'a mut Attached,
+    ) -> Result<Box<Self>> {
+        let store = Store::open(service, &queue, partition).await?;
         let ((inherited_end, claims_until), now) = (store.inherited(), service.clock.instant());
         Ok(Box::new(Self {
             service,
+            partition,
+            partitions: Partitions::default(),
             links,
-            dead_letters: Mover::new(service.clone(), store.queue.clone(), Rule::Exchange(Arc::clone(&queue))),
+            dead_letters: Mover::new(
+                service.clone(),
+                store.queue.clone(),
+                Rule::Exchange(Arc::clone(&queue), partition),
+            ),
             store,
-            consumers: Consumers::new(queue.options.is_single_active),
+            consumers: Consumers::new(queue.options.is_single_active, partition),
             settlements: Settlements::default(),
             sizes: Sizes::new(&queue.options),
             lifetime: Lifetime::new(now, service.clock.lead()),
@@ -116,7 +131,9 @@ impl<'a> QueueHost<'a> {
                 Box::pin(self.answer_calls()).await?;
             }
             self.store.watch().await?;
-            self.dead_letters.has_deaths |= std::mem::take(&mut self.store.news.has_deaths);
+            if std::mem::take(&mut self.store.news.has_deaths) {
+                self.dead_letters.note_deaths();
+            }
             self.dead_letters.advance().await?;
             let due = [self.claims_until, self.settlements.due, self.next_check()].into_iter().flatten().min();
             let has_more = self.room() > 0;
@@ -159,6 +176,7 @@ impl<'a> QueueHost<'a> {
         if let Some(queue) = self.changed_queue() {
             Box::pin(self.follow(queue)).await?;
         }
+        self.follow_partitions();
         for (link, request) in requests {
             match request {
                 Request::Attach(attach) => Box::pin(self.restore(link, attach)).await?,
@@ -169,6 +187,8 @@ impl<'a> QueueHost<'a> {
                 Request::Taken { bytes } => self.consumers.taken(link, bytes),
                 Request::Call(call) => self.begin_call(link, call),
                 Request::Cancel { consumer } => self.consumers.cancel((link, consumer)),
+                Request::Extend(subscription) => self.subscribe_again(link, subscription),
+                Request::Credit { consumer, credit } => self.consumers.set_credit((link, consumer), credit),
                 Request::Ask { .. } => {}
                 Request::Detach {} => {
                     self.calls.retain(|(caller, ..)| *caller != link);
@@ -185,7 +205,8 @@ impl<'a> QueueHost<'a> {
         match call {
             Call::Subscribe(subscription) => {
                 let is_refused = !self.consumers.subscribe(link, subscription);
-                return self.links.send(link, Notice::Answer(Answer { is_refused, ..Answer::default() }));
+                self.links.send(link, Notice::Answer(Answer { is_refused, ..Answer::default() }));
+                return self.tell_partitions(link);
             }
             Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
             Call::Leave {} => self.leave(link),

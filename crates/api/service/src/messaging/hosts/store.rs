@@ -9,7 +9,7 @@ use std::task::{self, Poll};
 
 use highwater_groups::queue::Terms;
 use highwater_routing::topology::{Home, Queue};
-use highwater_types::{Offset, Timestamp};
+use highwater_types::{Offset, PartitionId, Timestamp, TopicPartition};
 use tokio::time::Instant;
 
 use self::log::LogStore;
@@ -44,10 +44,11 @@ enum Medium {
 }
 
 impl Store {
-    pub(super) async fn open(service: &Service, queue: &Arc<Queue>) -> Result<Self> {
+    pub(super) async fn open(service: &Service, queue: &Arc<Queue>, partition: PartitionId) -> Result<Self> {
         let (medium, queue) = match queue.home {
             Home::Topic(topic) => {
-                LogStore::open(service, queue, topic).await.map(|(log, local)| (Medium::Log(Box::new(log)), local))?
+                let (log, local) = LogStore::open(service, queue, TopicPartition { topic, partition }).await?;
+                (Medium::Log(Box::new(log)), local)
             }
             Home::Memory { node, incarnation }
                 if (node, incarnation) == (service.router.node(), service.incarnation()) =>
@@ -66,9 +67,9 @@ impl Store {
     }
 
     /// Gives the engine the settings that follow from new options.
-    pub(super) async fn configure(&mut self, queue: &Arc<Queue>) -> Result<()> {
-        match self.medium {
-            Medium::Log(_) => log::declare(&self.queue, queue).await,
+    pub(super) async fn configure(&mut self, service: &Service, queue: &Arc<Queue>) -> Result<()> {
+        match &self.medium {
+            Medium::Log(log) => log::declare(service, &self.queue, queue, log.appender.replica.partition).await,
             Medium::Memory(_) => self.queue.configure(memory::config_of(queue)).await,
         }
     }

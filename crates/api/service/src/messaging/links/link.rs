@@ -84,6 +84,26 @@ impl Link {
         self.publications.insert(publication.sequence, publication);
     }
 
+    /// Adds a consumer without waiting for the host.
+    pub(super) fn extend(&mut self, subscription: Subscription) {
+        self.subscriptions.push(subscription);
+        self.send(Request::Extend(subscription));
+    }
+
+    /// Returns the credit that a consumer has left at least; `None` if it has no limit, or is not subscribed.
+    pub(super) fn credit(&self, consumer: ConsumerId) -> Option<usize> {
+        self.subscriptions.iter().find(|subscription| subscription.consumer == consumer)?.credit
+    }
+
+    /// Is sent also if the link has this credit already, because the host may have more.
+    pub(super) fn set_credit(&mut self, consumer: ConsumerId, credit: Option<usize>) {
+        if let Some(subscription) = self.subscriptions.iter_mut().find(|subscription| subscription.consumer == consumer)
+        {
+            subscription.credit = credit;
+            self.send(Request::Credit { consumer, credit });
+        }
+    }
+
     pub(super) fn call(&mut self, call: Call) {
         if self.is_attached {
             self.send(Request::Call(call));
@@ -164,14 +184,17 @@ impl Link {
             }
             Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
             Notice::HeldBack { .. } => {}
-            Notice::Delivered(item) => self.hold(item),
+            Notice::Delivered(item) => {
+                self.hold(item);
+                self.use_credit(item.consumer);
+            }
             Notice::Settled { offsets, .. } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
             Notice::Cancelled { consumer } => self.unsubscribe(*consumer),
             Notice::Answer(answer) => {
                 answer.item.iter().for_each(|item| self.hold(item));
                 self.end_call(!answer.is_refused);
             }
-            Notice::Detached { .. } | Notice::Replied { .. } => return,
+            Notice::Detached { .. } | Notice::Replied { .. } | Notice::Partitions { .. } => return,
         }
         (self.attempts, self.lost_since) = (0, None);
     }
@@ -186,6 +209,14 @@ impl Link {
     fn hold(&mut self, item: &Item) {
         self.held.insert(item.offset, item.consumer);
         self.untaken_bytes += item.bytes;
+    }
+
+    /// The message may have been sent under an earlier credit, so the link never counts on more than the host has.
+    fn use_credit(&mut self, consumer: ConsumerId) {
+        let found = self.subscriptions.iter_mut().find(|subscription| subscription.consumer == consumer);
+        if let Some(credit) = found.and_then(|subscription| subscription.credit.as_mut()) {
+            *credit = credit.saturating_sub(1);
+        }
     }
 
     fn end_call(&mut self, is_granted: bool) -> Option<Call> {

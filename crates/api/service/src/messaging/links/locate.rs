@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_routing::topology::Home;
-use highwater_types::{NodeId, PartitionId, TopicPartition};
+use highwater_types::{NodeId, TopicPartition};
 use tokio::time::timeout;
 
 use crate::messaging::protocol::Address;
@@ -28,13 +28,16 @@ impl Service {
             Address::Replies { node, .. } => return Location::At(node),
             Address::Partition { id } => id,
             Address::Queue { .. } if image.standby().is_some() => return Location::OnStandby,
-            Address::Queue { id } => match image.topology().queue_by_id(id).map(|queue| &queue.home) {
-                Some(Home::Topic(topic)) => TopicPartition { topic: *topic, partition: PartitionId::new(0) },
+            Address::Queue { id, partition } => match image.topology().queue_by_id(id).map(|queue| &queue.home) {
+                Some(Home::Topic(topic)) => TopicPartition { topic: *topic, partition },
                 Some(Home::Memory { node, .. }) => return Location::At(*node),
                 None => return Location::Gone,
             },
         };
-        let Some(assignment) = image.assignment(id) else { return Location::Gone };
+        let Some(assignment) = image.assignment(id) else {
+            // The host of another partition may have learned before this node that the topic has grown.
+            return if image.topic_by_id(id.topic).is_some() { Location::Unknown } else { Location::Gone };
+        };
         let in_turn = || assignment.replicas.get(attempts as usize % assignment.replicas.len().max(1)).copied();
         self.router.known_leader(id).or_else(in_turn).map_or(Location::Unknown, Location::At)
     }
@@ -43,9 +46,9 @@ impl Service {
     pub(in crate::messaging) fn partition_at(&self, address: Address) -> Option<TopicPartition> {
         match address {
             Address::Partition { id } => Some(id),
-            Address::Queue { id } => {
+            Address::Queue { id, partition } => {
                 let topic = self.router.image().topology().queue_by_id(id)?.topic()?;
-                Some(TopicPartition { topic, partition: PartitionId::new(0) })
+                Some(TopicPartition { topic, partition })
             }
             Address::Replies { .. } => None,
         }
@@ -62,7 +65,7 @@ impl Service {
     pub(super) fn name_of(&self, address: Address) -> String {
         let image = self.router.image();
         let name = match address {
-            Address::Queue { id } => image.topology().queue_by_id(id).map(ToString::to_string),
+            Address::Queue { id, .. } => image.topology().queue_by_id(id).map(ToString::to_string),
             Address::Partition { id } => image.topic_by_id(id.topic).map(|topic| format!("topic '{}'", topic.name)),
             Address::Replies { .. } => None,
         };

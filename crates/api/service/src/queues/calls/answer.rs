@@ -53,7 +53,7 @@ pub(super) async fn answer(service: &Service, ask: &Ask) -> Result<Reply> {
     let declared = Declared::of(&service.router.image(), ask.topic, queue.group.as_str());
     let counts_copy = matches!(ask.call, Call::Count) && service.router.image().is_on_standby(ask.topic);
     if let Some(declared) = declared.as_ref().filter(|_| !counts_copy) {
-        Box::pin(queue.declare(|now| declared.config(now))).await?;
+        Box::pin(service.declare_group(declared, &queue, ask.partition, |config| config)).await?;
     }
     if let Some(is_pinned) = ask.poller {
         replica.handle.queues().activity().polled(&queue.group, &queue.worker, is_pinned);
@@ -99,6 +99,9 @@ impl Leader<'_> {
         {
             return Ok(reply);
         }
+        if take.max == 0 {
+            return Ok(Reply::default());
+        }
         let (mut taking, mut records) =
             (Taking::default(), Records::within(take.bytes_max, self.replica.topic.name.as_str()));
         self.queue.take_more(&mut taking, take.max, &terms, &mut records).await?;
@@ -116,14 +119,14 @@ impl Leader<'_> {
         if let Some(id) = take.repeat_id.as_ref().filter(|_| !taken.leases.is_empty()) {
             let given = (taken.leases.clone(), records.bytes);
             let now = self.service.clock.instant() + self.service.clock.lead();
-            self.service.repeats.note(self.replica.topic.id, id, given, now);
+            self.service.repeats.note(self.replica.id(), id, given, now);
         }
         let reply = self.reply_of(taken, records, &terms);
         if reply.deliveries.is_empty()
             && let Some(declared) = &self.declared
         {
             // Programs expect a message in the dead-letter queue once a receive has passed it over.
-            self.service.await_mover(declared, &self.queue).await;
+            self.service.await_mover(declared, self.replica.id(), &self.queue).await;
         } else if take.terms.lease_ms == Some(0) {
             self.set_leases(&reply.deliveries.iter().map(|delivery| (delivery.token, 0)).collect::<Vec<_>>()).await?;
         }
@@ -134,7 +137,7 @@ impl Leader<'_> {
     async fn repeat(&self, id: &str, take: &Take) -> Result<Option<Reply>> {
         let topic = &self.replica.topic;
         let now = self.service.clock.instant() + self.service.clock.lead();
-        let Some(given) = self.service.repeats.get(topic.id, id, now) else { return Ok(None) };
+        let Some(given) = self.service.repeats.get(self.replica.id(), id, now) else { return Ok(None) };
         if given.bytes > take.bytes_max {
             return Ok(Some(Reply { next_bytes: given.bytes, ..Reply::default() }));
         }
@@ -243,7 +246,8 @@ impl Leader<'_> {
             }
             stats => stats?,
         };
-        let stalled = if self.service.is_mover_late(self.replica.topic.id) { stats.dead } else { 0 };
+        let has_mover = matches!(self.declared, Some(Declared::Sqs(_)));
+        let stalled = if has_mover && self.service.is_mover_late(self.replica.id()) { stats.dead } else { 0 };
         let counts = Counts {
             visible: stats.unseen + (stats.ready + stats.blocked) as u64,
             in_flight: (stats.leased + stats.settling + stats.resting + stalled) as u64,

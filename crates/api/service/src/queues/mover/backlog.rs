@@ -95,7 +95,7 @@ impl Backlog {
     /// Letters that an earlier mover has left count as held up, until an attempt shows otherwise.
     pub(super) fn new(service: &Service, rule: Rule, address: Address, is_resumed: bool) -> Self {
         let mut links = Links::new(service.clone(), String::new());
-        if let Rule::Exchange(queue) = &rule {
+        if let Rule::Exchange(queue, _) = &rule {
             links.on_behalf_of.clone_from(&queue.creator.0);
         }
         Self {

@@ -8,40 +8,42 @@ use highwater_metadata::{MetadataImage, SqsQueue};
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
 use highwater_runtime::admission::Holder;
+use highwater_types::{PartitionId, TopicPartition};
 
 use super::backlog::{Letter, Source};
 use crate::matching::Matching;
-use crate::messaging::folded;
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
+use crate::messaging::sender_of;
 use crate::queues::from_source::moved_message;
 use crate::queues::{Body, Pending, route_message};
-use crate::sqs::{partition_of, record};
+use crate::sqs::record;
 use crate::{Result, Service, locked};
 
 #[derive(Clone, PartialEq)]
 pub(crate) enum Rule {
     /// To the dead-letter exchange of a named queue, if it has one.
-    Exchange(Arc<Queue>),
+    Exchange(Arc<Queue>, PartitionId),
     Queue {
         source: Arc<SqsQueue>,
+        partition: PartitionId,
         /// `None` for the queue of an HTTP endpoint without a dead-letter queue.
         target: Option<Arc<SqsQueue>>,
     },
 }
 
 impl Rule {
-    /// Returns bits that tell the letters of this queue from all others.
+    /// Returns bits that tell the letters of this partition of this queue from all others.
     pub(super) fn sender(&self) -> u64 {
-        folded(match self {
-            Self::Exchange(queue) => queue.id.to_bytes(),
-            Self::Queue { source, .. } => source.topic.to_bytes(),
-        })
+        match self {
+            Self::Exchange(queue, partition) => sender_of(queue.id.to_bytes(), *partition),
+            Self::Queue { source, partition, .. } => sender_of(source.topic.to_bytes(), *partition),
+        }
     }
 
     pub(super) fn source_name(&self) -> &str {
         match self {
-            Self::Exchange(queue) => &queue.name,
+            Self::Exchange(queue, _) => &queue.name,
             Self::Queue { source, .. } => source.name.as_str(),
         }
     }
@@ -49,14 +51,19 @@ impl Rule {
     /// Returns what the targets are to the rule for deleting.
     pub(super) fn reader(&self, image: &MetadataImage) -> Reader {
         let is_at_least_once = match self {
-            Self::Exchange(queue) => image.topology().dead_letters_at_least_once(queue),
+            Self::Exchange(queue, _) => image.topology().dead_letters_at_least_once(queue),
             Self::Queue { target, .. } => target.is_some(),
         };
         Reader::DeadLetterTarget { is_at_least_once }
     }
 
     pub(super) fn is_durable(&self) -> bool {
-        !matches!(self, Self::Exchange(queue) if queue.topic().is_none())
+        !matches!(self, Self::Exchange(queue, _) if queue.topic().is_none())
+    }
+
+    /// Returns whether the dead letters stay in their queue. Those of a queue that SQS has defined have another mover.
+    pub(super) fn keeps_dead_letters(&self) -> bool {
+        matches!(self, Self::Exchange(queue, _) if queue.other_group.is_some() && queue.options.dead_letter_exchange.is_none())
     }
 
     pub(super) fn is_fifo(&self) -> bool {
@@ -66,23 +73,29 @@ impl Rule {
     /// Returns the targets of a letter, and sets its delay.
     pub(super) async fn route(&self, service: &Service, body: Body, letter: &mut Letter) -> Result<Vec<Address>> {
         Ok(match self {
-            Self::Exchange(queue) if queue.options.dead_letter_exchange.is_none() => Vec::new(),
-            Self::Exchange(queue) => {
+            Self::Exchange(queue, _) if queue.options.dead_letter_exchange.is_none() => Vec::new(),
+            Self::Exchange(queue, _) => {
                 let creator = queue.creator.0.clone().map(Holder::User);
                 let matching = Matching::new(&service.budgets, creator.as_ref());
                 let copy = copy_of(queue, letter, body);
-                let route = route_message(service.router.image(), matching, &queue.vhost, &copy, true).await?;
+                let route =
+                    route_message(service.router.image(), matching, &queue.vhost, &copy, true, letter.stamp.turn())
+                        .await?;
                 let (addresses, delay) = route.unwrap_or_default();
                 letter.delay = delay;
                 addresses
             }
-            Self::Queue { target, .. } => target.iter().map(|it| Address::Partition { id: partition_of(it) }).collect(),
+            Self::Queue { target, .. } => {
+                // The address only names the backlog. Each copy gets its partition when it is stored.
+                let first = |topic| Address::Partition { id: TopicPartition { topic, partition: PartitionId::new(0) } };
+                target.iter().map(|target| first(target.topic)).collect()
+            }
         })
     }
 
     /// Returns what [`Self::store`] takes for a dead message, and offers it to the other targets of its letter.
     pub(super) fn prepare(&self, letter: &Letter, body: Body) -> Body {
-        let Self::Exchange(queue) = self else { return body };
+        let Self::Exchange(queue, _) = self else { return body };
         let copy = Arc::new(copy_of(queue, letter, body));
         *locked(&letter.copy) = Arc::downgrade(&copy);
         Body::Memory(copy)
@@ -98,7 +111,7 @@ impl Rule {
     ) -> BoxFuture<'static, (Links, Vec<Stored>)> {
         let (count, letters) = (letters.len(), letters.into_iter());
         match self.clone() {
-            Self::Exchange(queue) => {
+            Self::Exchange(queue, _) => {
                 let copy = |(sequence, (letter, body)): (u64, (Letter, Body))| {
                     // Otherwise a client could write to a full disk through a queue in memory, or one that refuses.
                     let frees_disk = queue.topic().is_some() && matches!(letter.source, Source::Stored(_));
@@ -110,14 +123,20 @@ impl Rule {
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
             }
             Self::Queue { target: None, .. } => Box::pin(std::future::ready((links, Vec::new()))),
-            Self::Queue { source, target: Some(target) } => Box::pin(async move {
+            Self::Queue { source, partition, target: Some(target) } => Box::pin(async move {
                 let copies = letters.filter_map(|(letter, body)| {
-                    Some(record::dead_lettered(&source, body.into_record()?, letter.attempts, letter.stamp.since))
+                    Some(record::dead_lettered(
+                        &source,
+                        partition,
+                        body.into_record()?,
+                        letter.attempts,
+                        letter.stamp.since,
+                    ))
                 });
                 let service = links.service.clone();
                 // The keys of a successor's copies may have been forgotten by the time a frozen node goes on.
                 match leads.await {
-                    Ok(()) => (links, service.store_each(&source, &target, copies.collect()).await),
+                    Ok(()) => (links, service.store_each(&source, partition, &target, copies.collect()).await),
                     Err(error) => (links, vec![Stored::failed(error.message); count]),
                 }
             }),

@@ -6,14 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_metadata::{SQS_GROUP, SqsQueue};
-use highwater_types::{PartitionId, TopicId, TopicPartition};
+use highwater_types::TopicPartition;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::unrouted::KEPT_MAX;
 use super::{DISCARDED, Mover, Rule};
 use crate::queues::{Declared, LocalQueue};
-use crate::sqs::partition_of;
 use crate::test_clock::DeadLetterWait;
 use crate::{Result, Service, locked};
 
@@ -22,7 +21,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The running movers, each with its start and the signal of its end.
 #[derive(Debug, Default)]
-pub(crate) struct Movers(Mutex<BTreeMap<TopicId, (Instant, CancellationToken)>>);
+pub(crate) struct Movers(Mutex<BTreeMap<TopicPartition, (Instant, CancellationToken)>>);
 
 impl Service {
     pub(crate) async fn supervise_movers(self) {
@@ -31,19 +30,20 @@ impl Service {
             self.router.until(|image| image.sqs_queues().any(has_mover)).await;
             sleep(CHECK_INTERVAL).await;
             for source in self.router.image().sqs_queues().filter(|queue| has_mover(queue)) {
-                if let Some(Ok(queue)) =
-                    self.router.open_partition(partition_of(source)).map(|it| LocalQueue::of_node(it, SQS_GROUP))
-                {
-                    self.router.scope_of(partition_of(source)).call(|| self.start_mover(source.topic, &queue));
+                for id in self.partitions_of_topic(source.topic) {
+                    if let Some(Ok(queue)) = self.router.open_partition(id).map(|it| LocalQueue::of_node(it, SQS_GROUP))
+                    {
+                        self.router.scope_of(id).call(|| self.start_mover(id, &queue));
+                    }
                 }
             }
         }
     }
 
     /// Waits until the dead letters of a queue have left, unless their target has held them up already.
-    pub(in crate::queues) async fn await_mover(&self, declared: &Declared, queue: &LocalQueue) {
-        if let Declared::Sqs(source) = declared
-            && let Some((began, ended)) = self.start_mover(source.topic, queue)
+    pub(in crate::queues) async fn await_mover(&self, declared: &Declared, id: TopicPartition, queue: &LocalQueue) {
+        if let Declared::Sqs(_) = declared
+            && let Some((began, ended)) = self.start_mover(id, queue)
         {
             let _held_up = timeout_at(began + CHECK_INTERVAL, ended.cancelled()).await;
         }
@@ -51,12 +51,13 @@ impl Service {
 
     /// Waits until the dead letters of all queues of SQS have left, for as long as they move.
     pub(crate) async fn await_movers(&self) {
-        let sources: Vec<_> = self.router.image().sqs_queues().cloned().collect();
-        for source in sources {
-            if let Some(partition) = self.router.open_partition(partition_of(&source))
+        let image = self.router.image();
+        let sources: Vec<_> = image.sqs_queues().flat_map(|queue| self.partitions_of_topic(queue.topic)).collect();
+        for id in sources {
+            if let Some(partition) = self.router.open_partition(id)
                 && let Ok(queue) = LocalQueue::of_node(partition, SQS_GROUP)
             {
-                let Some((_, ended)) = self.start_mover(source.topic, &queue) else { continue };
+                let Some((_, ended)) = self.start_mover(id, &queue) else { continue };
                 let mut wait = DeadLetterWait::default();
                 while !ended.is_cancelled() && wait.goes_on(queue.dead_count() as u64, &self.clock).await {}
             }
@@ -64,42 +65,46 @@ impl Service {
     }
 
     /// Returns whether the dead letters of a queue have to wait for their target.
-    pub(in crate::queues) fn is_mover_late(&self, topic: TopicId) -> bool {
-        locked(&self.movers.0).get(&topic).is_some_and(|(began, _)| *began + CHECK_INTERVAL <= self.clock.instant())
+    pub(in crate::queues) fn is_mover_late(&self, id: TopicPartition) -> bool {
+        locked(&self.movers.0).get(&id).is_some_and(|(began, _)| *began + CHECK_INTERVAL <= self.clock.instant())
     }
 
     /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay. Of an
     /// endpoint that names none, only the newest do.
-    fn rule_of(&self, topic: TopicId) -> Option<Rule> {
-        let (source, image) = (self.led_sqs_queue(topic)?, self.router.image());
+    fn rule_of(&self, id: TopicPartition) -> Option<Rule> {
+        let (source, image) = (self.led_sqs_queue(id)?, self.router.image());
         let target = image.redrive_target(&source).cloned();
-        (target.is_some() || image.discards_dead_letters(&source)).then_some(Rule::Queue { source, target })
+        (target.is_some() || image.discards_dead_letters(&source)).then_some(Rule::Queue {
+            source,
+            partition: id.partition,
+            target,
+        })
     }
 
-    fn start_mover(&self, topic: TopicId, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {
+    fn start_mover(&self, id: TopicPartition, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {
         let dead = queue.dead_count();
         if dead <= KEPT_MAX.0 && dead as u64 == queue.copy_count(DISCARDED) {
             return None;
         }
-        let rule = self.rule_of(topic)?;
+        let rule = self.rule_of(id)?;
         let start = || {
             let (service, mover) = (self.as_node(), Mover::new(self.as_node(), queue.clone(), rule));
-            let scope = self.router.scope_of(TopicPartition { topic, partition: PartitionId::new(0) });
+            let scope = self.router.scope_of(id);
             self.shutdown.spawn_background(async move {
-                if let Some(Err(error)) = scope.run(mover.run(topic)).await {
-                    tracing::debug!(%topic, %error, "cannot move dead letters yet");
+                if let Some(Err(error)) = scope.run(mover.run(id)).await {
+                    tracing::debug!(partition = %id, %error, "cannot move dead letters yet");
                 }
-                locked(&service.movers.0).remove(&topic).into_iter().for_each(|(_, ended)| ended.cancel());
+                locked(&service.movers.0).remove(&id).into_iter().for_each(|(_, ended)| ended.cancel());
             });
             (self.clock.instant(), CancellationToken::new())
         };
-        Some(locked(&self.movers.0).entry(topic).or_insert_with(start).clone())
+        Some(locked(&self.movers.0).entry(id).or_insert_with(start).clone())
     }
 }
 
 impl Mover {
-    async fn run(mut self, topic: TopicId) -> Result<()> {
-        while self.service.rule_of(topic).as_ref() == Some(&self.rule) {
+    async fn run(mut self, id: TopicPartition) -> Result<()> {
+        while self.service.rule_of(id).as_ref() == Some(&self.rule) {
             self.has_deaths |= self.queue.dead_count() > self.routed.len();
             self.advance().await?;
             if self.is_busy() {

@@ -10,15 +10,15 @@ use std::sync::Arc;
 
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
-use highwater_routing::topology::{QUEUE_GROUP, Queue};
-use highwater_types::{Operation, Timestamp};
+use highwater_routing::topology::Queue;
+use highwater_types::{Operation, PartitionId, Timestamp};
 
 use super::Move;
 use crate::forward::done_in_part;
 use crate::management::printable;
-use crate::messaging::folded;
 use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stamp, Stored, WhenFull};
+use crate::messaging::sender_of;
 use crate::queues::Declared;
 use crate::queues::from_source::moved_message;
 use crate::queues::partitions::LedPartition;
@@ -32,7 +32,7 @@ use crate::{ApiError, Result, Service};
 const REPEAT_MS: i64 = 10_000;
 
 impl Service {
-    /// Redrives some dead letters of a declared queue, which has one partition.
+    /// Redrives some dead letters of one partition of a declared queue.
     pub(super) async fn redrive_declared(
         &self,
         queue: &Declared,
@@ -54,7 +54,7 @@ impl Service {
             if let Some(name) = &origin {
                 let (stored, refusal) = match self.origin_of(queue, &part.topic, name) {
                     Ok(_) if validate_only => (offsets, None),
-                    Ok(origin) => self.store_returned(queue, &origin, messages).await,
+                    Ok(origin) => self.store_returned(queue, PartitionId::new(partition), &origin, messages).await,
                     Err(refusal) => (Vec::new(), Some(refusal.message)),
                 };
                 (done.left, offsets) = (done.left + (count - stored.len()) as u64, stored);
@@ -110,6 +110,7 @@ impl Service {
     async fn store_returned(
         &self,
         from: &Declared,
+        partition: PartitionId,
         to: &Declared,
         mut dead: Vec<v1::DeadMessage>,
     ) -> (Vec<i64>, Option<String>) {
@@ -125,9 +126,9 @@ impl Service {
         let records: Vec<v1::Record> = dead.into_iter().filter_map(|dead| dead.record).collect();
         let offsets: Vec<i64> = records.iter().map(|record| record.offset).collect();
         let outcomes = match (from, to) {
-            (Declared::Amqp(from), Declared::Amqp(to)) => self.publish_revived(from, to, records).await,
+            (Declared::Amqp(from), Declared::Amqp(to)) => self.publish_revived(from, partition, to, records).await,
             (Declared::Sqs(from), Declared::Sqs(to)) => {
-                self.as_node().store_each(from, to, records.into_iter().map(redriven).collect()).await
+                self.as_node().store_each(from, partition, to, records.into_iter().map(redriven).collect()).await
             }
             _ => Vec::new(),
         };
@@ -146,23 +147,34 @@ impl Service {
         let image = self.router.image();
         let Some(topic) = queue.topic(&image).filter(|_| Room::is_limited(queue)) else { return Ok(Room::of(None, 0)) };
         let request =
-            v1::DescribeQueueRequest { topic: topic.to_string(), group: QUEUE_GROUP.to_owned(), partition: None };
+            v1::DescribeQueueRequest { topic: topic.to_string(), group: queue.group().to_owned(), partition: None };
         let described = self.as_node().describe_queue(request).await?;
         Ok(Room::of(Some(queue), described.partitions.iter().map(|it| it.waiting + it.leased).sum()))
     }
 
-    async fn publish_revived(&self, from: &Queue, to: &Queue, records: Vec<v1::Record>) -> Vec<Stored> {
+    async fn publish_revived(
+        &self,
+        from: &Queue,
+        partition: PartitionId,
+        to: &Queue,
+        records: Vec<v1::Record>,
+    ) -> Vec<Stored> {
         let (mut links, count) = (Links::new(self.as_node(), String::new()), records.len());
         let since = Timestamp::from_ms(self.clock.now().as_ms().saturating_sub(REPEAT_MS));
+        let image = self.router.image();
         for (sequence, record) in (0..).zip(records) {
             let record = stored_form(record);
             let mut message = moved_message(&record, &from.name).revived();
             message.properties.user_id.take_if(|_| from.is_adopted());
-            let stamp = Stamp { id: (!folded(from.id.to_bytes()), record.offset.get()), since, is_repeated: true };
+            let stamp = Stamp {
+                id: (!sender_of(from.id.to_bytes(), partition), record.offset.get()),
+                since,
+                is_repeated: true,
+            };
             let (message, when_full) = (Arc::new(message), WhenFull::Refuse);
             // As a dead letter, it is not dead-lettered again by a queue that is full.
             let copy = Publication { sequence, message, delay_ms: 0, is_dead_letter: true, stamp, when_full };
-            links.publish(Address::Queue { id: to.id }, copy);
+            links.publish(Address::in_turn(&image, to, stamp.turn()), copy);
         }
         links.outcomes(count).await
     }

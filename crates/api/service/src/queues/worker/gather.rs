@@ -73,6 +73,12 @@ impl Gathering<'_> {
                 return Ok(());
             }
         }
+        if partitions.len() > 1 && worker.repeat_id.is_some() {
+            self.take_repeated().await?;
+            if !self.taken.messages.is_empty() {
+                return Ok(());
+            }
+        }
         let (seat, mut looks) = (worker.take_seat()?, FuturesUnordered::new());
         let mut may_look = partitions.len() > 1;
         if let Some(turn) = seat.first_turn.filter(|_| may_look) {
@@ -105,7 +111,7 @@ impl Gathering<'_> {
                 }
             }
             if let Some((partition, _)) = claimed {
-                let reply = self.take(partition).await?;
+                let reply = self.take(partition, left).await?;
                 seat.report(partition, &reply);
             }
         }
@@ -115,7 +121,7 @@ impl Gathering<'_> {
     /// Waits through an election, and fails if the partition gets no leader.
     async fn take_from_leader(&mut self, partition: u32) -> Result<()> {
         let mut backoff = Backoff::from_millis(2, 100);
-        while self.take(partition).await?.lacks_leader() {
+        while self.take(partition, self.left).await?.lacks_leader() {
             backoff.wait().await;
             self.skipped.remove(partition);
             if self.worker.call(partition, LOOK).await?.ready == 0
@@ -127,11 +133,19 @@ impl Gathering<'_> {
         Ok(())
     }
 
-    async fn take(&mut self, partition: u32) -> Result<Reply> {
+    /// Takes the messages that an earlier attempt at this request has got. They are leased, so no watch reports them.
+    async fn take_repeated(&mut self) -> Result<()> {
+        for partition in self.worker.partitions() {
+            self.take(partition, 0).await?;
+            self.skipped.remove(partition);
+        }
+        Ok(())
+    }
+
+    async fn take(&mut self, partition: u32, max: usize) -> Result<Reply> {
         let (service, taken) = (&self.worker.service, &mut self.taken);
         let place = service.answer_place(Places::Messages).await?;
-        let (mut reply, permit) =
-            self.worker.take(partition, self.left, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;
+        let (mut reply, permit) = self.worker.take(partition, max, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;
         let now = service.clock.instant();
         (taken.is_over_limit, taken.is_next_unreadable) =
             (reply.is_over_limit, reply.awaited.is_some() && reply.deliveries.is_empty());

@@ -32,7 +32,7 @@ fn send(world: &mut World) -> Option<u64> {
     at_leader(world, "the message is sent", |node| async move {
         let record = v1::Record { key: Some("group".into()), value: Some("job".into()), ..Default::default() };
         let new = NewRecord { record, key: Some((String::new(), "id".to_owned())) };
-        node.client.sqs().send(QUEUE, vec![new]).await.ok()?.pop()
+        node.client.sqs().send(QUEUE, vec![new]).await.ok()?.pop().map(|position| position.offset)
     })
 }
 
@@ -70,8 +70,8 @@ fn a_deposed_leader_does_not_repeat_a_message_that_its_successor_has_deleted() {
         world.host(frozen).hold(now);
         world.until("another node leads", |world| world.leader().is_some_and(|it| it != frozen)).then_some(())?;
         at_leader(world, "the message is deleted", |node| {
-            let tokens = tokens.clone();
-            async move { node.client.sqs().worker("delete_message", QUEUE).ok()?.1.remove(0, tokens).await.ok() }
+            let tokens = tokens.iter().map(|token| (highwater_types::PartitionId::new(0), *token)).collect();
+            async move { node.client.sqs().worker("delete_message", QUEUE).ok()?.1.remove(tokens).await.ok() }
         })?;
         let now = world.now;
         world.host(frozen).release(now);

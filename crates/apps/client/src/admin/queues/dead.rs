@@ -213,13 +213,17 @@ impl Admin {
     /// # Errors
     /// Fails if the cluster is below feature level 20, or if the request fails.
     pub async fn check_conditions(&self) -> Result<(), RequestError> {
-        let needed = FeatureLevel::CONDITIONS.get();
+        self.require_level(FeatureLevel::CONDITIONS, "this condition").await
+    }
+
+    /// Refuses a request that older nodes would take for another one.
+    pub(in crate::admin) async fn require_level(&self, needed: FeatureLevel, what: &str) -> Result<(), RequestError> {
+        let needed = needed.get();
         let found = self.describe_cluster().await?.feature_level.unwrap_or(0);
         if found >= needed {
             return Ok(());
         }
-        let message =
-            format!("this condition needs feature level {needed}, and the cluster is at {found}; upgrade all nodes");
+        let message = format!("{what} needs feature level {needed}, and the cluster is at {found}; upgrade all nodes");
         let error = v1::Error { code: ErrorCode::Unsupported.number(), message, ..Default::default() };
         Err(RequestError::Server(ServerError::from_wire(error)))
     }

@@ -33,7 +33,7 @@ pub struct QueueListing {
     pub group: String,
     /// The name by which its clients know it; `None` if the node is too old to tell.
     pub name: Option<String>,
-    /// `amqp`, `sqs`, `redis` or `highwater`.
+    /// `amqp`, `sqs`, `attached`, `redis` or `highwater`.
     pub kind: Option<String>,
     /// The virtual host of an AMQP queue.
     pub vhost: Option<String>,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Cluster, Driver, Outcome, QUEUE, Taken};
 
-pub(super) const GROUP: &str = "workers";
+pub(in crate::conformance) const GROUP: &str = "workers";
 
 struct Worker(Cluster, usize, String);
 

@@ -2,7 +2,7 @@
 
 use highwater_proto::v1;
 use highwater_routing::topology::SNS_VHOST;
-use highwater_service::queues::{AMQP_KIND, SQS_KIND};
+use highwater_service::queues::SQS_KIND;
 use highwater_web::problem::Result;
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -214,7 +214,7 @@ fn destination_link(visit: &Visit, it: &v1::Binding) -> Markup {
         "topic" => Topic::link(visit, name),
         _ => {
             let mut queues = visit.summary.queues.values().map(|queue| &queue.listing);
-            let found = queues.find(|queue| queue.kind == AMQP_KIND && queue.vhost == it.vhost && queue.name == name);
+            let found = queues.find(|queue| queue.vhost == it.vhost && queue.name == name);
             found.map_or_else(|| queue_link(name), |queue| to_queue(&queue.topic, &queue.group))
         }
     }

@@ -4,7 +4,7 @@ use highwater_notation::text::rounded_duration;
 use highwater_proto::v1;
 use highwater_routing::topology::SNS_VHOST;
 use highwater_service::front::Task;
-use highwater_service::queues::{AMQP_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
+use highwater_service::queues::{AMQP_KIND, ATTACHED_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
 use highwater_types::{Operation, ResourceKind};
 use highwater_web::problem::Result;
 use maud::{Markup, html};
@@ -59,6 +59,7 @@ impl Setup {
         html! {
             @match self.queue.kind.as_str() {
                 AMQP_KIND => { "An AMQP queue in the virtual host " code { (self.queue.vhost) } ", stored in " }
+                ATTACHED_KIND => { "A queue for the workers of all protocols, attached to " }
                 SQS_KIND => { "An SQS queue, stored in " }
                 REDIS_KIND => { "A group of the Redis stream " }
                 _ => { "Works on " }
@@ -121,7 +122,7 @@ impl Setup {
             @for it in shown {
                 tr.stacked {
                     td.wide {
-                        @if self.queue.kind == SQS_KIND && it.name == self.queue.group { "All clients of SQS" } @else { (it.name) }
+                        @if is_declared_kind(&self.queue.kind) && it.name == SQS_KIND { "All clients of SQS" } @else { (it.name) }
                         @if it.is_stuck { " " span.badge.bad { "stuck" } }
                     }
                     td.number data-label="Unacked" { (number(it.unacked)) }
@@ -130,7 +131,7 @@ impl Setup {
                         @for on in it.connections.iter().take(CONNECTIONS_MAX) {
                             .connection {
                                 // The name of an AMQP consumer has the address and the name of its connection.
-                                @if self.queue.kind == AMQP_KIND && it.name.contains(on.address.as_str()) {
+                                @if is_declared_kind(&self.queue.kind) && it.name.contains(on.address.as_str()) {
                                     span.muted { (on.user()) }
                                 } @else {
                                     span { (on.address) " " span.muted { (on.user()) " " (on.name) } }
@@ -180,7 +181,7 @@ impl Setup {
 
     pub(super) fn bindings(&self, visit: &Visit) -> Markup {
         let (heading, order, vhost, kind) = match self.queue.kind.as_str() {
-            AMQP_KIND => ("Bindings", "Add a binding", self.queue.vhost.as_str(), "queue"),
+            AMQP_KIND | ATTACHED_KIND => ("Bindings", "Add a binding", self.queue.vhost.as_str(), "queue"),
             SQS_KIND => ("Subscriptions", "Subscribe to an SNS topic", SNS_VHOST, "topic"),
             _ => return html! {},
         };

@@ -1,5 +1,6 @@
 //! The settings that a policy can have: their values, and which one counts where two of them meet.
 
+use highwater_types::limits::TOPIC_PARTITIONS_MAX;
 use highwater_types::queue::settings::BACKOFF_MS_MAX;
 
 use self::Winner::{First, Higher, Lower, LowerLimit, Second};
@@ -48,13 +49,16 @@ const fn key(
     Key { name, values, excluded, of_argument, of_operator }
 }
 
+/// The only setting that RabbitMQ does not have. Needs feature level 25.
+pub(in crate::topology) const INITIAL_PARTITIONS_KEY: &str = "initial-partitions";
+
 const COUNT: Values = Values::Between(0, i64::MAX);
 const WAIT: Values = Values::Between(1, BACKOFF_MS_MAX.cast_signed());
 const LOCATORS: Values = Values::Words(&["client-local", "balanced", "random", "least-leaders"]);
 const OVERFLOWS: Values = Values::Words(&["drop-head", "reject-publish", "reject-publish-dlx"]);
 const RETRIES: Values = Values::Words(&["all", "failed", "returned", "disabled"]);
 
-const KEYS: [Key; 25] = [
+const KEYS: [Key; 26] = [
     key("alternate-exchange", Values::Name, &[], First, None),
     key("dead-letter-exchange", Values::Name, &[Stream], First, None),
     key("dead-letter-routing-key", Values::Name, &[Stream], First, None),
@@ -72,6 +76,7 @@ const KEYS: [Key; 25] = [
     key("max-age", Values::Age, &[Classic, Quorum], Second, None),
     key("stream-max-segment-size-bytes", COUNT, &[Classic, Quorum], Second, None),
     key("initial-cluster-size", Values::Between(1, i64::MAX), &[Classic, Quorum], Second, None),
+    key(INITIAL_PARTITIONS_KEY, Values::Between(1, TOPIC_PARTITIONS_MAX as i64), &[], First, None),
     // These have nothing to control here.
     key("consumer-disconnected-timeout", COUNT, &[], First, None),
     key("max-in-memory-bytes", COUNT, &[Classic, Stream], First, Some(Lower)),
@@ -87,7 +92,7 @@ fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Returns whether a policy of RabbitMQ 4.3 without plugins can have this setting.
+/// Returns whether a policy can have this setting. These are the settings of RabbitMQ 4.3 without plugins, and our own.
 pub fn is_policy_key(name: &str) -> bool {
     find(name).is_some()
 }

@@ -18,7 +18,7 @@ use super::QueueHost;
 use super::limits::HANDOFF_MS;
 use crate::messaging::hosts::appender::ttl_ms_of;
 use crate::messaging::hosts::consumers::Key;
-use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice};
+use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice, Subscription};
 use crate::messaging::reservation::Reservation;
 use crate::queues::Body;
 use crate::{Budget, Result};
@@ -125,6 +125,7 @@ impl QueueHost<'_> {
             return None;
         }
         self.consumers.hold(key, lease.token, bytes, self.now);
+        self.consumers.use_credit(key);
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
         let is_redelivered = returns > 0 || lease.is_replayed || lease.is_inherited && offset < self.inherited_end;
@@ -133,6 +134,15 @@ impl QueueHost<'_> {
         }
         let timeout_ms = self.queue.options.consumer_timeout_ms;
         Some(Item { consumer: key.1, offset, is_redelivered, message, bytes, timeout_ms })
+    }
+
+    /// Adds a consumer that its client already counts on.
+    pub(super) fn subscribe_again(&mut self, link: LinkId, subscription: Subscription) {
+        if self.consumers.subscribe(link, subscription) {
+            self.tell_partitions(link);
+        } else {
+            self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
+        }
     }
 
     /// Gives a new link what its channel had before, here or at an earlier host, as far as nobody else has it by now.
@@ -151,9 +161,7 @@ impl QueueHost<'_> {
             Reservation::of(share),
         );
         for subscription in attach.subscriptions {
-            if !self.consumers.subscribe(link, subscription) {
-                self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
-            }
+            self.subscribe_again(link, subscription);
         }
         let mut lost = Lost::default();
         let mut held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();

@@ -61,7 +61,7 @@ impl QueueHost<'_> {
         if self.lifetime.alone_since.is_some_and(|since| since + rates::PERIOD <= now) {
             self.lifetime.alone_since = Some(now);
             let is_busy = self.store.has_only_copies() || self.dead_letters.is_busy() || self.store.news.has_deaths;
-            return Ok(!is_busy && self.deletion().is_none() && !self.service.needs_host(&self.queue));
+            return Ok(!is_busy && self.deletion().is_none() && !self.service.needs_host(&self.queue, self.partition));
         }
         Ok(false)
     }

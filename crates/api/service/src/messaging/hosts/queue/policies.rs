@@ -19,7 +19,7 @@ impl QueueHost<'_> {
     pub(super) async fn follow(&mut self, queue: Arc<Queue>) -> Result<()> {
         // What consumers have rejected so far dies under the old policy.
         self.store_settlements().await?;
-        self.store.configure(&queue).await?;
+        self.store.configure(self.service, &queue).await?;
         let before = std::mem::replace(&mut self.queue, Arc::clone(&queue));
         let (old, new) = (&before.options, &queue.options);
         if old.max_length_bytes.is_some() != new.max_length_bytes.is_some() {
@@ -32,7 +32,8 @@ impl QueueHost<'_> {
         if old.dead_letter_exchange != new.dead_letter_exchange
             || old.dead_letter_routing_key != new.dead_letter_routing_key
         {
-            self.dead_letters = Mover::new(self.service.clone(), self.store.queue.clone(), Rule::Exchange(queue));
+            self.dead_letters =
+                Mover::new(self.service.clone(), self.store.queue.clone(), Rule::Exchange(queue, self.partition));
         }
         Ok(())
     }

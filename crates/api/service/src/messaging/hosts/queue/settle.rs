@@ -63,7 +63,7 @@ impl QueueHost<'_> {
         let outcome = match verdict {
             Verdict::Ack => Outcome::Ack,
             Verdict::Reject => Outcome::Reject { reason: self.reason("rejected", link) },
-            Verdict::Requeue | Verdict::Return if self.store.counts_requeues() => {
+            Verdict::Requeue | Verdict::Return if self.counts_requeues() => {
                 Outcome::Fail { reason: self.reason("requeued", link), retry_after_ms: None }
             }
             Verdict::Requeue => self.requeued("requeued", link),
@@ -106,9 +106,14 @@ impl QueueHost<'_> {
         let QueueOptions { delivery_limit, retry, .. } = self.queue.options;
         match retry {
             Some(retry) if retry.after_failure => postponed(retry, Some(self.reason(how, link))),
-            None if delivery_limit.is_none() && !self.store.counts_requeues() => Outcome::Requeue,
+            None if delivery_limit.is_none() && !self.counts_requeues() => Outcome::Requeue,
             _ => Outcome::Lost { reason: self.reason(how, link) },
         }
+    }
+
+    /// SQS counts every receive.
+    fn counts_requeues(&self) -> bool {
+        self.queue.is_defined_by_sqs() || self.store.counts_requeues()
     }
 
     fn reason(&self, how: &str, link: LinkId) -> Reason {

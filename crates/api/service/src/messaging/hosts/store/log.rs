@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use highwater_groups::queue::QueueConfig;
-use highwater_routing::topology::{QUEUE_GROUP, Queue};
-use highwater_types::{Offset, PartitionId, TopicId, TopicPartition};
+use highwater_routing::topology::Queue;
+use highwater_types::{Offset, PartitionId, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -30,10 +30,10 @@ pub(super) struct LogStore {
 }
 
 impl LogStore {
-    pub(super) async fn open(service: &Service, queue: &Arc<Queue>, topic: TopicId) -> Result<(Self, LocalQueue)> {
-        let appender = Appender::open(service, TopicPartition { topic, partition: PartitionId::new(0) }, false)?;
-        let local = LocalQueue::of_node(appender.replica.handle.clone(), QUEUE_GROUP)?;
-        declare(&local, queue).await?;
+    pub(super) async fn open(service: &Service, queue: &Arc<Queue>, id: TopicPartition) -> Result<(Self, LocalQueue)> {
+        let appender = Appender::open(service, id, Some(Arc::clone(queue)))?;
+        let local = LocalQueue::of_host(appender.replica.handle.clone(), queue.group())?;
+        declare(service, &local, queue, id.partition).await?;
         let death = Some(local.next_death().await?);
         // An earlier host may have failed without returning its messages.
         local.end_holds().await?.await?;
@@ -69,14 +69,20 @@ impl LogStore {
 }
 
 /// Creates the queue group, or brings its settings up to date.
-pub(super) async fn declare(local: &LocalQueue, queue: &Arc<Queue>) -> Result<()> {
+pub(super) async fn declare(
+    service: &Service,
+    local: &LocalQueue,
+    queue: &Arc<Queue>,
+    partition: PartitionId,
+) -> Result<()> {
+    let declared = Declared::of_named(&service.router.image(), queue).ok_or_else(not_here)?;
     let is_ttl_of_policy = queue.options.message_ttl_ms.is_some() && queue.arguments.get("x-message-ttl").is_none();
     // As in RabbitMQ, a policy gives no time to live to the messages that are older than it.
     let ttl_from = match local.config() {
         Some(now) if now.ttl_ms.is_none() && is_ttl_of_policy => local.open_range().await?.1,
         now => now.map_or(Offset::ZERO, |now| now.ttl_from),
     };
-    local.declare(|now| QueueConfig { ttl_from, ..Declared::Amqp(Arc::clone(queue)).config(now) }).await
+    service.declare_group(&declared, local, partition, |config| QueueConfig { ttl_from, ..config }).await
 }
 
 fn is_answered<T>(request: &mut Option<oneshot::Receiver<T>>, context: &mut Context<'_>) -> Result<bool> {

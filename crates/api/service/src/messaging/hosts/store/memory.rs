@@ -44,7 +44,7 @@ pub(super) struct MemoryStore {
 pub(super) fn config_of(queue: &Arc<Queue>) -> QueueConfig {
     // With all messages scanned, priorities need no index.
     let look_ahead = 2 * MEMORY_SHARE_BYTES / OVERHEAD_BYTES;
-    QueueConfig { look_ahead, ..Declared::Amqp(Arc::clone(queue)).config(None) }
+    QueueConfig { look_ahead, ..Declared::config_in_memory(queue) }
 }
 
 impl MemoryStore {
