@@ -4,7 +4,6 @@ import base64
 import contextlib
 import http.client
 import json
-import os
 import re
 import resource
 import socket
@@ -154,16 +153,12 @@ class Scene:
         assert status < 300, f"{method} {path}: {text[:500]}"
         return json.loads(text) if text.startswith(b"{") else {}
 
-    def _cpu_seconds(self) -> float:
-        fields = Path(f"/proc/{self.nodes.pid()}/stat").read_text().rsplit(")")[-1].split()
-        return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
-
     def _wait_of_other(self) -> float:
         """Return how long a read takes, but at most the node's CPU time, so that a busy machine fails no test."""
         began = time.monotonic()
-        cpu_before = self._cpu_seconds()
+        cpu_before = self.nodes.cpu_seconds()
         assert self._other.xrange("other", count=1)
-        return min(time.monotonic() - began, self._cpu_seconds() - cpu_before)
+        return min(time.monotonic() - began, self.nodes.cpu_seconds() - cpu_before)
 
     def withstands(self, what: str, send: Callable[[], object]) -> object:
         """Check that the other user goes on reading during a request. Return the answer, or why there is none."""

@@ -82,6 +82,11 @@ class Nodes:
         """Return the id of a node's process."""
         return self._running[node].pid
 
+    def cpu_seconds(self, node: int = 1) -> float:
+        """Return the CPU time that a node has used."""
+        fields = Path(f"/proc/{self.pid(node)}/stat").read_text().rsplit(")")[-1].split()
+        return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
+
     def _serves(self, node: int) -> bool:
         assert self._running[node].poll() is None, self.log(node)
         try:

@@ -18,6 +18,7 @@ mod groups;
 mod keys;
 mod leader;
 mod other_topics;
+mod survey;
 mod turns;
 mod values;
 
@@ -45,6 +46,7 @@ pub(crate) use self::leader::{answer, keep_last_id};
 pub(crate) use self::other_topics::Ids;
 pub use self::other_topics::{NewRecord, OtherTopic};
 use self::other_topics::{no_stream, partition_named};
+pub use self::survey::{Survey, Wanted};
 use crate::queues::{Call, Declared, Worker};
 use crate::{ApiError, Result, Service};
 

@@ -16,6 +16,7 @@ mod drivers;
 mod full_disks;
 mod health;
 mod machine;
+mod many_streams;
 mod operating;
 mod panics;
 mod planted_bugs;

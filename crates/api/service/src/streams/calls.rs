@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_groups::queue::assignment::{Assigned, Assignee, Transfer};
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_proto::v1;
-use highwater_types::{FeatureLevel, Offset, RecordId, Timestamp, codes, message, oneof};
+use highwater_types::{FeatureLevel, Offset, RecordId, Timestamp, TopicPartition, codes, message, oneof};
 
 use super::Ids;
 use crate::queues::Proto;
@@ -74,6 +74,14 @@ pub(crate) enum StreamCall {
     Value(ValueCall),
     /// Returns the size of the log.
     Size {},
+    /// Returns for each of several streams whether this node leads it, and it has nothing for the reader.
+    Survey {
+        watches: Vec<Watch>,
+    },
+    /// Returns when one of several streams has something, or when something else has changed.
+    WaitForAny {
+        watches: Vec<Watch>,
+    },
 }
 
 oneof! {
@@ -84,7 +92,7 @@ oneof! {
         DeleteGroup {} = 11, Groups {} = 12, Take(take) = 13, WaitForMessage {} = 14, Ack { ids = 1 } = 15,
         Transfer { transfer = 1, is_forced = 2 } = 16, Fetch { offsets = 1 } = 17,
         Pending { span = 1, assignee = 2, idle_ms_min = 3, has_assignees = 4 } = 18, AddAssignee {} = 19, Dismiss {} = 20,
-        Value(call) = 21, Size {} = 22,
+        Value(call) = 21, Size {} = 22, Survey { watches = 1 } = 23, WaitForAny { watches = 1 } = 24,
     }
 }
 
@@ -92,6 +100,9 @@ impl StreamCall {
     /// Returns the feature level that the call needs beyond that of all streams, and what it is called in a refusal.
     pub(super) const fn later_level(&self) -> Option<(FeatureLevel, &'static str)> {
         let what = match self {
+            Self::Survey { .. } | Self::WaitForAny { .. } => {
+                return Some((FeatureLevel::SHARED_QUEUES, "asking about several streams at once"));
+            }
             Self::Size {} | Self::Value(ValueCall::Size {}) => "measuring a key",
             Self::Value(ValueCall::DescribeLock {}) => "reading a lock",
             Self::Value(ValueCall::Extend { .. }) => "extending a lock",
@@ -103,7 +114,7 @@ impl StreamCall {
     }
 
     pub(crate) const fn only_waits(&self) -> bool {
-        matches!(self, Self::Wait { .. } | Self::WaitForMessage {})
+        matches!(self, Self::Wait { .. } | Self::WaitForMessage {} | Self::WaitForAny { .. })
     }
 
     /// Returns whether the call changes the records or the name, which is not done to other topics.
@@ -129,6 +140,7 @@ impl StreamCall {
                 | Self::Fetch { .. }
                 | Self::Pending { .. }
                 | Self::Size {}
+                | Self::Survey { .. }
                 | Self::Value(
                     ValueCall::Kind {}
                         | ValueCall::Count { .. }
@@ -140,6 +152,25 @@ impl StreamCall {
         )
     }
 }
+
+/// One of the streams of a call that concerns several.
+#[derive(Clone, Debug)]
+pub(crate) struct Watch {
+    pub(super) partition: TopicPartition,
+    pub(super) interest: Interest,
+}
+
+message! { Watch { partition = 1, interest = 2 } }
+
+#[derive(Clone, Debug)]
+pub(crate) enum Interest {
+    /// The records from an id on.
+    Entries { first: RecordId },
+    /// The messages that a queue group can deliver to a worker.
+    Messages { names: (GroupId, WorkerId) },
+}
+
+oneof! { Interest { Entries { first = 1 } = 1, Messages { names = 1 } = 2 } }
 
 /// A call about the lock or the sorted set of a name.
 #[derive(Clone, Debug)]

@@ -23,8 +23,8 @@ pub const PENDING_MAX: usize = 100_000;
 #[derive(Clone, Debug)]
 pub struct Group {
     pub stream: Stream,
-    name: GroupId,
-    worker: WorkerId,
+    pub(super) name: GroupId,
+    pub(super) worker: WorkerId,
 }
 
 /// Where a group is to continue.
@@ -84,11 +84,14 @@ impl Group {
         self.try_call(call).await?.ok_or_else(missing)
     }
 
-    /// Makes a call that needs the same permission for the group and for its topic.
+    /// Checks the same permission for the group and for its topic.
+    pub(super) fn hold_access(&self, action: &'static str, operation: Operation) -> Result<()> {
+        self.needs(operation, operation).iter().try_for_each(|access| self.stream.service.hold_access(action, access))
+    }
+
+    /// Makes a call that needs it.
     async fn ask(&self, action: &'static str, operation: Operation, call: StreamCall) -> Result<StreamReply> {
-        self.needs(operation, operation)
-            .iter()
-            .try_for_each(|access| self.stream.service.hold_access(action, access))?;
+        self.hold_access(action, operation)?;
         self.call(call).await
     }
 

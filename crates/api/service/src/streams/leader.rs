@@ -6,6 +6,7 @@ mod delete;
 mod expiry;
 mod groups;
 mod log;
+mod survey;
 mod sweep;
 mod trim;
 mod values;
@@ -113,6 +114,8 @@ impl Leader<'_> {
             StreamCall::AddAssignee {} => Box::pin(self.add_assignee()),
             StreamCall::Dismiss {} => Box::pin(self.dismiss()),
             StreamCall::Value(call) => Box::pin(self.value(call)),
+            StreamCall::Survey { watches } => Box::pin(survey::survey(self.service, watches)),
+            StreamCall::WaitForAny { watches } => Box::pin(survey::wait_for_any(self.service, watches)),
             StreamCall::Size {} => Box::pin(async { Ok(StreamReply::counted(self.replica.handle.size_bytes())) }),
         }
     }

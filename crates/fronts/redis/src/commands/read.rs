@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all, select_all};
-use highwater_service::streams::{Count, Entries, Group, Limits, Selection, Span, Stream, Transfer};
+use highwater_service::streams::{Count, Entries, Group, Limits, Selection, Span, Stream, Survey, Transfer, Wanted};
 use highwater_types::RecordId;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +20,8 @@ use crate::roster::Unblock;
 const FAILURE_PAUSE: Duration = Duration::from_millis(50);
 /// The interval at which a blocked read looks for entries that have become idle, at least and at most.
 const CLAIM_INTERVAL_MS: (u64, u64) = (10, 250);
+/// The number of streams from which a survey costs less than reading each of them.
+const SURVEYED_MIN: usize = 3;
 
 #[derive(Default)]
 struct Request<'a> {
@@ -223,13 +225,45 @@ impl<'a> Request<'a> {
         Ok(count)
     }
 
+    /// Finds the sources that need not be read.
+    async fn survey<'s>(&self, sources: &'s [(&[u8], Source)]) -> Survey<'s> {
+        if sources.len() < SURVEYED_MIN || self.claim_idle_ms.is_some() {
+            return Survey::default();
+        }
+        let wanted = sources.iter().map(|(_, source)| match source {
+            Source::Stream(stream, Some(first)) => Some(Wanted::Entries(stream, *first)),
+            Source::New(group) => Some(Wanted::Messages(group)),
+            _ => None,
+        });
+        Box::pin(Survey::of(wanted.collect())).await
+    }
+
+    /// Fails for a refusal or a missing group before any entry is taken. Otherwise a busy stream would hide it.
+    async fn check_sources(&self, sources: &[(&[u8], Source)], survey: &Survey<'_>) -> Result<()> {
+        let mut keys = Vec::new();
+        let mut checks = Vec::new();
+        for (key, source) in not_idle(sources, survey) {
+            match source {
+                Source::Stream(stream, _) | Source::Last(stream, _) => stream.check_readable()?,
+                Source::New(group) | Source::Pending(group, _) => {
+                    keys.push(key);
+                    checks.push(group.add_assignee());
+                }
+            }
+        }
+        for (found, key) in join_all(checks).await.into_iter().zip(keys) {
+            found.map_err(|error| self.worded(error.into(), key))?;
+        }
+        Ok(())
+    }
+
     /// Writes the answer, unless no stream has anything. Returns whether it did.
-    async fn answer(&self, sources: &[(&[u8], Source)], reply: &mut Reply) -> Result<bool> {
+    async fn answer(&self, sources: &[(&[u8], Source)], survey: &Survey<'_>, reply: &mut Reply) -> Result<bool> {
         let (mut parts, share) = (Vec::new(), READ_BYTES / sources.len());
         let (mut count_left, mut bytes_left) =
             (self.total_count.unwrap_or(usize::MAX), self.total_bytes.unwrap_or(usize::MAX).min(4 * READ_BYTES));
         let mut overdrafts = Vec::new();
-        for (key, source) in sources {
+        for (key, source) in not_idle(sources, survey) {
             let limits =
                 Limits { count: self.count.unwrap_or(usize::MAX).min(count_left), bytes: share.min(bytes_left) };
             let mut part = Reply { is_resp3: reply.is_resp3, ..Reply::default() };
@@ -271,7 +305,7 @@ impl<'a> Request<'a> {
     }
 
     /// Resolves when a source may have an entry.
-    async fn wait(&self, sources: &[(&[u8], Source)]) {
+    async fn wait(&self, sources: &[(&[u8], Source)], survey: &Survey<'_>) {
         fn wait_at(source: &Source) -> BoxFuture<'_, highwater_service::Result<()>> {
             match source {
                 Source::Stream(stream, Some(first)) | Source::Last(stream, Some(first)) => stream.wait(*first),
@@ -281,11 +315,19 @@ impl<'a> Request<'a> {
         }
         let (min, max) = CLAIM_INTERVAL_MS;
         let interval = self.claim_idle_ms.map_or(Duration::MAX, |ms| Duration::from_millis((ms / 4).clamp(min, max)));
-        let waits: Vec<_> = sources.iter().map(|(_, source)| wait_at(source)).collect();
+        let mut waits: Vec<_> = survey.waits().collect();
+        for (_, source) in not_idle(sources, survey) {
+            waits.push(wait_at(source));
+        }
         if timeout(interval, select_all(waits)).await.is_ok_and(|(ended, ..)| ended.is_err()) {
             sleep(FAILURE_PAUSE).await;
         }
     }
+}
+
+fn not_idle<'s, T>(sources: &'s [T], survey: &Survey<'_>) -> Vec<&'s T> {
+    let numbered = sources.iter().enumerate();
+    numbered.filter(|(index, _)| !survey.is_idle(*index)).map(|(_, source)| source).collect()
 }
 
 pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
@@ -295,23 +337,6 @@ pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
     for (key, id) in keys.iter().zip(ids) {
         sources.push((*key, request.source(&call, key, id).await?));
     }
-    if sources.len() > 1 {
-        // A refusal or a missing group fails the command before any entry is taken. Otherwise a busy stream would hide it.
-        for (_, source) in &sources {
-            if let Source::Stream(stream, _) | Source::Last(stream, _) = source {
-                stream.check_readable()?;
-            }
-        }
-        let groups = sources.iter().filter_map(|(_, it)| {
-            if let Source::New(group) | Source::Pending(group, _) = it { Some(group) } else { None }
-        });
-        let checks: Vec<_> = groups.map(Group::add_assignee).collect();
-        join_all(checks)
-            .await
-            .into_iter()
-            .zip(keys)
-            .try_for_each(|(found, key)| found.map(drop).map_err(|it| request.worded(it.into(), key)))?;
-    }
     answer_in_time(call, request, &sources).await
 }
 
@@ -319,23 +344,31 @@ pub(super) async fn read(mut call: Call<'_>) -> Result<()> {
 async fn answer_in_time(mut call: Call<'_>, mut request: Request<'_>, sources: &[(&[u8], Source)]) -> Result<()> {
     let block = if call.peer.is_in_exec() { Duration::ZERO } else { request.block.unwrap_or_default() };
     let start = call.client.clock().instant();
+    let mut survey = request.survey(sources).await;
+    if sources.len() > 1 {
+        request.check_sources(sources, &survey).await?;
+    }
     // It outlives each wait, because the client is also blocked while a read finds that another one was faster.
     let mut unblocked = None;
-    while !request.answer(sources, call.reply()).await? {
+    while !request.answer(sources, &survey, call.reply()).await? {
         let left = block.saturating_sub(call.client.clock().instant() - start);
         if left.is_zero() {
-            call.reply().null_array();
-            break;
+            return answer_at_timeout(call, &request, sources, &survey).await;
         }
         let unblocked = unblocked.get_or_insert_with(|| call.peer.enrolment.presence.block());
         call.peer.is_blocked.store(true, Ordering::Relaxed);
-        let end = tokio::select! {
+        let mut is_late = false;
+        let how = tokio::select! {
             biased;
             how = unblocked => Some(how.unwrap_or(Unblock::AsTimeout)),
-            waited = timeout(left, request.wait(sources)) => waited.is_err().then_some(Unblock::AsTimeout),
+            waited = timeout(left, request.wait(sources, &survey)) => {
+                is_late = waited.is_err();
+                None
+            }
         };
         call.peer.is_blocked.store(false, Ordering::Relaxed);
-        match end {
+        match how {
+            None if is_late => return answer_at_timeout(call, &request, sources, &survey).await,
             None => request.has_waited = true,
             Some(Unblock::AsTimeout) => {
                 call.reply().null_array();
@@ -343,6 +376,21 @@ async fn answer_in_time(mut call: Call<'_>, mut request: Request<'_>, sources: &
             }
             Some(Unblock::WithError) => return Err("UNBLOCKED client unblocked via CLIENT UNBLOCK".into()),
         }
+        survey = request.survey(sources).await;
+    }
+    Ok(())
+}
+
+/// Says that the streams have nothing. A survey does not prove that, so the streams are read if it has spared any.
+async fn answer_at_timeout(
+    mut call: Call<'_>,
+    request: &Request<'_>,
+    sources: &[(&[u8], Source)],
+    survey: &Survey<'_>,
+) -> Result<()> {
+    let has_entries = survey.has_idle() && request.answer(sources, &Survey::default(), call.reply()).await?;
+    if !has_entries {
+        call.reply().null_array();
     }
     Ok(())
 }

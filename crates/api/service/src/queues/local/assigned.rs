@@ -110,6 +110,12 @@ impl LocalQueue {
         self.inspect(|_, _, _| ()).await
     }
 
+    /// Returns whether the queue exists and has finished every message, without a request to its engine.
+    pub(crate) fn is_finished(&self) -> bool {
+        let Some(partition) = self.partition() else { return false };
+        self.start().is_some_and(|start| start >= partition.last_stable())
+    }
+
     pub(crate) fn mark(&self) -> Mark {
         self.with_image(|image| image.queue(&self.group).map(Queue::mark).unwrap_or_default())
     }

@@ -244,7 +244,7 @@ impl Leader<'_> {
     ) -> Result<StreamReply> {
         let seen = queue.assignments(span.first..=span.last, span.max, of, idle_ms_min).await?;
         let (stats, mark) = (seen.stats, queue.mark());
-        let lag = stats.unseen + (stats.ready + stats.blocked + stats.delayed + stats.resting) as u64;
+        let lag = stats.undelivered();
         let has_read = seen.last.is_some() || seen.next > mark.offset && stats.acked > 0;
         let last = match seen.last {
             None if has_read => match self.log().before(View::Committed, seen.next, 1).await?.first() {

@@ -82,6 +82,13 @@ pub struct Stats {
     pub is_full: bool,
 }
 
+impl Stats {
+    /// Returns the number of unfinished messages that no worker has, without the dead ones.
+    pub const fn undelivered(&self) -> u64 {
+        self.unseen + (self.ready + self.blocked + self.delayed + self.resting) as u64
+    }
+}
+
 impl LeaseTable {
     /// Returns whether a scanned message before an offset is not due yet.
     pub fn has_delayed_before(&self, end: Offset) -> bool {

@@ -1,0 +1,84 @@
+//! The calls that concern several streams which one node leads.
+
+use futures_util::future::{join_all, select_all};
+use highwater_groups::queue::Assignment;
+use highwater_types::{ErrorCode, RecordId};
+
+use super::{Leader, expiry};
+use crate::local_replica::LocalReplica;
+use crate::queues::LocalQueue;
+use crate::streams::calls::{Interest, Span, Watch};
+use crate::streams::{StreamCall, StreamReply};
+use crate::{ApiError, Result, Service};
+
+/// Returns for each stream whether it is idle. One that this node does not lead, or that lacks the group, is not.
+pub(super) async fn survey(service: &Service, watches: &[Watch]) -> Result<StreamReply> {
+    let checks: Vec<_> = watches.iter().map(|watch| is_idle(service, watch)).collect();
+    let results = join_all(checks).await.into_iter().map(|is_idle| is_idle.unwrap_or(false)).collect();
+    Ok(StreamReply { results, ..StreamReply::default() })
+}
+
+/// Resolves when the wait for one of the streams has ended. The caller learns the reason from its next read.
+pub(super) async fn wait_for_any(service: &Service, watches: &[Watch]) -> Result<StreamReply> {
+    if watches.is_empty() {
+        return Err(ApiError::new(ErrorCode::Internal, "a wait for several streams names none"));
+    }
+    let waits: Vec<_> = watches.iter().map(|watch| Box::pin(wait(service, watch))).collect();
+    let _ended = select_all(waits).await;
+    Ok(StreamReply::default())
+}
+
+/// Fails unless this node leads the stream.
+fn find(service: &Service, watch: &Watch) -> Result<(LocalReplica, LocalQueue)> {
+    let topic = service.router.image().topic_by_id(watch.partition.topic).cloned();
+    let topic = topic.ok_or_else(|| ApiError::new(ErrorCode::UnknownTopic, "a stream of the read was deleted"))?;
+    let replica = LocalReplica::find(service, &topic.name, watch.partition.partition)?;
+    replica.check_leader()?;
+    let queue = match &watch.interest {
+        Interest::Entries { .. } => LocalQueue::without_group(replica.handle.clone())?,
+        Interest::Messages { names: (group, worker) } => {
+            LocalQueue::new(replica.handle.clone(), group.clone(), worker.clone())
+        }
+    };
+    Ok((replica, queue))
+}
+
+async fn is_idle(service: &Service, watch: &Watch) -> Result<bool> {
+    let (replica, queue) = find(service, watch)?;
+    let now = service.clock.times().for_expiry(replica.topic.created_at);
+    if expiry::is_due(&replica.handle.notes(), now) {
+        return Ok(false);
+    }
+    let leader = Leader { service, replica: &replica, queue: &queue };
+    match watch.interest {
+        Interest::Entries { first } => Box::pin(leader.ends_before(first)).await,
+        Interest::Messages { .. } => Box::pin(leader.poll_if_idle()).await,
+    }
+}
+
+async fn wait(service: &Service, watch: &Watch) -> Result<StreamReply> {
+    let (replica, queue) = find(service, watch)?;
+    let call = match watch.interest {
+        Interest::Entries { first } => StreamCall::Wait { first },
+        Interest::Messages { .. } => StreamCall::WaitForMessage {},
+    };
+    Leader { service, replica: &replica, queue: &queue }.answer(&call).await
+}
+
+impl Leader<'_> {
+    async fn ends_before(&self, first: RecordId) -> Result<bool> {
+        let (records, _) = self.log().page(Span::from(first, 1)).await?;
+        Ok(records.is_empty())
+    }
+
+    /// Returns whether the group has no message to deliver. If so, it counts the worker as a read without messages would.
+    async fn poll_if_idle(&self) -> Result<bool> {
+        if !self.queue.is_finished() && self.queue.stats().await?.0.undelivered() > 0 {
+            return Ok(false);
+        }
+        let note = Assignment::Assign { to: self.queue.worker.clone(), messages: Vec::new(), last: None };
+        self.queue.assign(note).await?;
+        self.replica.handle.queues().activity().polled(&self.queue.group, &self.queue.worker, false);
+        Ok(true)
+    }
+}
