@@ -165,6 +165,32 @@ def test_fifo_groups_keep_their_order_and_their_deduplication_across_partitions(
     assert queue.counts() == (0, 0, 0)
 
 
+def test_a_fifo_queue_with_partitions_is_not_subscribed_to_a_topic_that_deduplicates_across_groups(sqs, sns, create):
+    def fifo_topic(scope):
+        attributes = {"FifoTopic": "true", "FifoThroughputScope": scope}
+        return sns.create_topic(Name=unique(".fifo"), Attributes=attributes)["TopicArn"]
+
+    queue = create(fifo=True, InitialPartitions=3, DeduplicationScope="messageGroup")
+    across_groups, by_group = fifo_topic("Topic"), fifo_topic("MessageGroup")
+    with refused("InvalidParameter", "FifoThroughputScope"):
+        sns.subscribe(TopicArn=across_groups, Protocol="sqs", Endpoint=queue.arn)
+    sns.subscribe(TopicArn=by_group, Protocol="sqs", Endpoint=queue.arn)
+    with refused("InvalidParameter", queue.name):
+        sns.set_topic_attributes(TopicArn=by_group, AttributeName="FifoThroughputScope", AttributeValue="Topic")
+
+    later = unique(".fifo")
+    sns.subscribe(TopicArn=across_groups, Protocol="sqs", Endpoint=queue.arn.replace(queue.name, later))
+    attributes = {"FifoQueue": "true", "InitialPartitions": "3", "DeduplicationScope": "messageGroup"}
+    with refused("InvalidParameterValue", "FifoThroughputScope"):
+        sqs.create_queue(QueueName=later, Attributes=attributes)
+
+    standard = create(InitialPartitions=3)
+    sns.subscribe(TopicArn=across_groups, Protocol="sqs", Endpoint=standard.arn)
+    for group in "abcdef":
+        sns.publish(TopicArn=across_groups, Message="once", MessageGroupId=group, MessageDeduplicationId="same")
+    assert standard.counts() == (1, 0, 0)
+
+
 def test_an_attached_queue_gives_no_more_than_the_rules_of_its_topic(start):
     nodes = require_logins(start(1, AUDITED))
     topic = new_topic(nodes)

@@ -46,7 +46,8 @@ pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
 pub use self::route::{Envelope, Routed, Target, routing_keys};
 pub use self::subscription::{
-    DEAD_LETTER_QUEUE, FIFO_SUFFIX, SNS_NAME_BYTES_MAX, SNS_VHOST, SUBSCRIPTION_ID, no_subscription,
+    BY_GROUP, DEAD_LETTER_QUEUE, FIFO_SCOPE, FIFO_SUFFIX, SNS_NAME_BYTES_MAX, SNS_VHOST, SUBSCRIPTION_ID,
+    deduplicates_by_group, no_subscription,
 };
 pub use self::usage::Creator;
 use self::vhost::Vhost;

@@ -10,7 +10,10 @@
 use std::sync::Arc;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_routing::topology::{Change, DEFAULT_VHOST, FIFO_SUFFIX, Queue, QueueKind};
+use highwater_routing::table::Table;
+use highwater_routing::topology::{
+    Binding, Change, DEFAULT_VHOST, FIFO_SUFFIX, Queue, QueueKind, deduplicates_by_group,
+};
 use highwater_types::{FeatureLevel, Operation, TopicName};
 
 use super::topics;
@@ -172,10 +175,33 @@ pub(super) fn check_sqs_partitions(
         return Ok(());
     }
     require_partitions(image, context)?;
-    match queue.setting_for_one_partition() {
-        Some(setting) => Err(CommandError::NeedsOnePartition { queue: queue.name.to_string(), setting }),
-        None => Ok(()),
+    let name = queue.name.to_string();
+    if let Some(setting) = queue.setting_for_one_partition() {
+        return Err(CommandError::NeedsOnePartition { queue: name, setting });
     }
+    // A subscription can be older than its queue.
+    let topology = image.topology();
+    let mut topics = topology.subscriptions_of(&name).filter_map(|binding| topology.sns_topic(&binding.source));
+    if queue.is_fifo && topics.any(|topic| !deduplicates_by_group(&topic.arguments)) {
+        let setting = "a subscription to an SNS topic with the FifoThroughputScope 'Topic'";
+        return Err(CommandError::NeedsOnePartition { queue: name.clone(), setting });
+    }
+    Ok(())
+}
+
+/// Refuses a subscription whose queue could not recognize the duplicates of an SNS topic with these arguments. The message
+/// group chooses the partition of a FIFO queue, so a duplicate in another group would miss its original.
+pub(super) fn check_subscription(image: &MetadataImage, binding: &Binding, arguments: &Table) -> Result<(), Refusal> {
+    let Some(queue) = image.sqs_queue(binding.destination.name()) else { return Ok(()) };
+    let partitions = image.topic_by_id(queue.topic).map_or(1, |topic| topic.partition_count());
+    if !queue.is_fifo || partitions == 1 || deduplicates_by_group(arguments) {
+        return Ok(());
+    }
+    let text = format!(
+        "the FIFO queue {} has {partitions} partitions, so the topic {} needs the FifoThroughputScope 'MessageGroup'",
+        queue.name, binding.source
+    );
+    Err(Refusal::new(RefusalKind::PreconditionFailed, text))
 }
 
 pub(super) fn require_partitions(image: &MetadataImage, context: &Context) -> Result<(), CommandError> {

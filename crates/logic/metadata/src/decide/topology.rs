@@ -56,8 +56,17 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
         match &change {
             Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(belongings)),
             Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(belongings)),
-            Change::Bound { vhost, binding } if vhost == SNS_VHOST && topology.sns_topic(&binding.source).is_some() => {
-                subscriptions::check_queue(image, binding)?
+            Change::Bound { vhost, binding }
+                if vhost == SNS_VHOST
+                    && let Some(topic) = topology.sns_topic(&binding.source) =>
+            {
+                subscriptions::check_queue(image, binding)?;
+                sharing::check_subscription(image, binding, &topic.arguments)?;
+            }
+            Change::ExchangeAltered { vhost, name, arguments } if vhost == SNS_VHOST => {
+                for binding in topology.subscriptions(name) {
+                    sharing::check_subscription(image, binding, arguments)?;
+                }
             }
             Change::Bound { binding: Binding { destination: Destination::Topic(name), .. }, .. } => {
                 check_topic(image, name)?

@@ -21,6 +21,15 @@ pub const SNS_NAME_BYTES_MAX: usize = 256;
 pub const SUBSCRIPTION_ID: &str = "x-id";
 /// The argument with the name of the SQS queue for what a subscription cannot deliver.
 pub const DEAD_LETTER_QUEUE: &str = "x-dead-letter-queue";
+/// The argument of a FIFO topic that says among which messages a deduplication id counts.
+pub const FIFO_SCOPE: &str = "FifoThroughputScope";
+/// The value of that argument with which each message group has its own ids.
+pub const BY_GROUP: &str = "MessageGroup";
+
+/// Returns whether a FIFO topic with these arguments deduplicates each message group on its own.
+pub fn deduplicates_by_group(arguments: &Table) -> bool {
+    arguments.get(FIFO_SCOPE).and_then(Value::as_str) == Some(BY_GROUP)
+}
 
 impl Binding {
     /// Returns an argument that is a text.

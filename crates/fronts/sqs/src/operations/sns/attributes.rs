@@ -2,7 +2,7 @@
 
 use highwater_routing::filter::{DEFAULT_SCOPE, POLICY, SCOPE, unparsed};
 use highwater_routing::table::{Table, Value};
-use highwater_routing::topology::FIFO_SUFFIX;
+use highwater_routing::topology::{BY_GROUP, FIFO_SCOPE, FIFO_SUFFIX};
 use serde_json::Value as Json;
 
 use super::delivery::{self, DELIVERY_POLICY};
@@ -13,8 +13,6 @@ use crate::operations::{ErrorKind, Result};
 
 pub(super) const FIFO: &str = "FifoTopic";
 pub(super) const BY_CONTENT: &str = "ContentBasedDeduplication";
-pub(super) const FIFO_SCOPE: &str = "FifoThroughputScope";
-pub(super) const BY_GROUP: &str = "MessageGroup";
 pub(super) const SIZE_MAX: &str = "MaximumMessageSize";
 pub(super) const SIGNATURE_VERSION: &str = "SignatureVersion";
 pub(super) const RAW: &str = "RawMessageDelivery";

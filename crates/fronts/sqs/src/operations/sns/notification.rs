@@ -5,11 +5,11 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use highwater_routing::filter::Content;
-use highwater_routing::topology::Exchange;
+use highwater_routing::topology::{Exchange, deduplicates_by_group};
 use highwater_types::Timestamp;
 use serde_json::{Value as Json, json};
 
-use super::attributes::{BY_CONTENT, BY_GROUP, FIFO_SCOPE, Holder, SIGNATURE_VERSION, SIZE_MAX};
+use super::attributes::{BY_CONTENT, Holder, SIGNATURE_VERSION, SIZE_MAX};
 use super::envelope::{self, Envelope};
 use super::invalid;
 use super::message_attributes::{self, ARRAY};
@@ -65,7 +65,7 @@ impl Topic {
             signature_version: holder.get(arguments, SIGNATURE_VERSION).to_owned(),
             is_fifo: holder == Holder::FifoTopic,
             deduplicates_content: holder.get(arguments, BY_CONTENT) == "true",
-            deduplicates_by_group: holder.get(arguments, FIFO_SCOPE) == BY_GROUP,
+            deduplicates_by_group: deduplicates_by_group(arguments),
             // The arguments of an imported exchange have not been checked.
             bytes_max: holder.get(arguments, SIZE_MAX).parse::<usize>().unwrap_or(BYTES_MAX).min(BYTES_MAX),
         }
