@@ -131,6 +131,32 @@ def test_dead_letters_stay_in_an_attached_queue_or_return_to_it_from_another_one
     assert keeping.receive() == dead.receive() == []
 
 
+def test_a_queue_of_sqs_holds_the_dead_letters_of_both_protocols_and_returns_them(nodes, create, channel):
+    def origins(queue):
+        return sorted(row["died_in"] for row in nodes.rows(f"dlq list {queue}"))
+
+    dead = create()
+    channel.queue_declare(dead.name, durable=True)
+    of_sqs, of_amqp, delaying = create(RedrivePolicy=dead.as_target(1)), unique(), unique()
+    target = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead.name}
+    channel.queue_declare(of_amqp, durable=True, arguments=target)
+    channel.queue_declare(delaying, durable=True, arguments=target | {"x-message-ttl": 0})
+    channel.basic_publish("", delaying, b"delayed job")
+    until("the job is the oldest message", lambda: dead.counts() == (1, 0, 0))
+    of_sqs.send("of sqs")
+    of_sqs.hide(*of_sqs.take(1), 0)
+    channel.basic_publish("", of_amqp, b"of amqp")
+    channel.basic_reject(get(channel, of_amqp)[0].delivery_tag, requeue=False)
+    until("they have moved", lambda: dead.counts() == (3, 0, 0))
+    assert origins(f"{of_sqs.name} --group sqs") == [of_sqs.name]
+    assert origins(f"{of_amqp} --group amqp") == [of_amqp]
+    assert origins(f"{dead.name} --group sqs") == sorted([of_sqs.name, of_amqp])
+    nodes.command(f"dlq redrive {dead.name} --yes")
+    assert get(channel, of_amqp)[2] == b"of amqp"
+    assert bodies(of_sqs.take(1)) == ["of sqs"]
+    assert bodies(dead.take(1)) == ["delayed job"]
+
+
 def test_dead_letters_of_sqs_move_from_and_to_every_partition(nodes, create):
     dead = create(InitialPartitions=2)
     queue = create(RedrivePolicy=dead.as_target(1), InitialPartitions=3)

@@ -149,11 +149,12 @@ impl LedPartition {
         let (oldest, holders) = self.oldest_and_holders(group, queue).await;
         // Without workers, one message that was published straight to a dead-letter queue would stay its oldest.
         let (used, last) = (self.use_of(group), self.handle.last_stable().saturating_sub(1));
-        let newest = Some(last).filter(|_| matches!(declared, Some(Declared::Amqp(_))) && !used.has_workers);
+        let serves_amqp = declared.is_some_and(|declared| targets.serves_amqp(declared));
+        let newest = (serves_amqp && !used.has_workers).then_some(last);
         let newest = newest.filter(|last| oldest != Some(*last) && !queue.is_done(*last));
         let head = match (oldest, known) {
             (Some(offset), Some(head)) if (head.offset, head.newest) == (offset, newest) => Some(Arc::clone(head)),
-            (Some(offset), _) if may_read => self.read_head(offset, newest, declared).await,
+            (Some(offset), _) if may_read => self.read_head(offset, newest, declared, targets).await,
             _ => None,
         };
         let role = declared.zip(head.as_ref()).map(|(declared, head)| targets.role(declared, &head.past, used));
@@ -206,12 +207,14 @@ impl LedPartition {
         offset: Offset,
         newest: Option<Offset>,
         declared: Option<&Declared>,
+        targets: &Targets<'_>,
     ) -> Option<Arc<Head>> {
         let record = self.read_now(offset).await?;
         let due = message_of(&record).deliver_at.unwrap_or_default().max(record.timestamp);
-        let mut past = declared.map(|it| Past::of(it, &record)).unwrap_or_default();
+        let mut past = declared.map(|it| targets.past_of(it, &record)).unwrap_or_default();
         if let Some((newest, declared)) = newest.zip(declared).filter(|_| !past.has_died()) {
-            past = self.read_now(newest).await.map(|it| Past::of(declared, &it)).filter(Past::has_died).unwrap_or(past);
+            let of_newest = self.read_now(newest).await.map(|record| targets.past_of(declared, &record));
+            past = of_newest.filter(Past::has_died).unwrap_or(past);
         }
         Some(Arc::new(Head { offset, due, newest, past }))
     }

@@ -169,8 +169,8 @@ impl Service {
         let queue = self.declared(topic, group);
         let origin = wanted.fields.died_in.as_str();
         let name = queue.as_ref().map_or(group, Declared::name);
-        let is_origin =
-            queue.as_ref().and_then(|it| it.neighbour(&image, origin)).is_some_and(|it| it.dies_into(&image, name));
+        let source = queue.as_ref().and_then(|queue| queue.as_target_of(&image, origin).neighbour(&image, origin));
+        let is_origin = source.is_some_and(|source| source.dies_into(&image, name));
         if self.may_ask_others() && !is_origin && !["", name].contains(&origin) {
             return Err(ApiError::invalid(printable(&format!(
                 "no queue '{origin}' sends its dead letters to '{name}', and none of them matches; check the name after died-in"

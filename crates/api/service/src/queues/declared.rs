@@ -57,6 +57,22 @@ impl Declared {
         }
     }
 
+    /// Returns the declaration with which AMQP's clients use it, if they can.
+    pub(super) fn for_amqp<'a>(&'a self, image: &'a MetadataImage) -> Option<&'a Arc<Queue>> {
+        match self {
+            Self::Amqp(queue) => Some(queue),
+            Self::Sqs(queue) => image.topology().queue_at(queue.topic, SQS_GROUP),
+        }
+    }
+
+    /// Returns this queue in the protocol by which the queue `origin` would send dead letters to it.
+    pub(super) fn as_target_of(&self, image: &MetadataImage, origin: &str) -> Self {
+        match self.for_amqp(image) {
+            Some(queue) if self.neighbour(image, origin).is_none() => Self::Amqp(Arc::clone(queue)),
+            _ => self.clone(),
+        }
+    }
+
     /// Returns the name by which its clients know it.
     pub(super) fn name(&self) -> &str {
         match self {

@@ -17,7 +17,7 @@ use super::ids::has_id;
 use super::limits::{ANSWER_BYTES, Part, fitting};
 use super::partitions::{LedPartition, offset_of};
 use super::records::{read, stored_form};
-use super::roles::{Past, Targets};
+use super::roles::Targets;
 use crate::Service;
 use crate::error::{ApiError, Result};
 use crate::read::{kept_message_of, message_of};
@@ -132,8 +132,10 @@ impl LedPartition {
         for group in groups {
             let mut status = self.message_status(&group, offset).await?;
             if let Some(declared) = service.declared(topic, group.as_str()).filter(|_| waits(status.state())) {
-                let past = Past::of(&declared, &stored_form(record.clone()));
-                if Targets::of(&service.router.image()).is_dead_letter(&declared, &past, self.use_of(&group)) {
+                let image = service.router.image();
+                let targets = Targets::of(&image);
+                let past = targets.past_of(&declared, &stored_form(record.clone()));
+                if targets.is_dead_letter(&declared, &past, self.use_of(&group)) {
                     status = past.into_status();
                 }
             }

@@ -29,12 +29,12 @@ pub(super) struct Past {
     /// True if it has been in this queue before, and so is on its way through a retry loop.
     has_returned: bool,
     has_own_ttl: bool,
+    /// True if it has died in a queue of AMQP.
+    is_of_amqp: bool,
 }
 
 impl Past {
-    pub(super) fn of(declared: &Declared, record: &Record) -> Self {
-        let unknown = Self { at: record.timestamp, ..Self::default() };
-        let Declared::Amqp(queue) = declared else { return Self::of_sqs(record, &unknown).unwrap_or(unknown) };
+    fn of_amqp(queue: &Queue, record: &Record, unknown: Self) -> Self {
         let message = Message::from_record(record, &queue.name);
         let unknown = Self { has_own_ttl: message.properties.expiration.is_some(), ..unknown };
         let Some(death) = message.last_death() else { return unknown };
@@ -45,7 +45,15 @@ impl Past {
             DeathReason::Expired => (DeathCause::Expired, "expired"),
         };
         let has_returned = message.has_died_in(&queue.name);
-        Self { queue: death.queue.to_owned(), cause, reason, attempts: death.count, has_returned, ..unknown }
+        Self {
+            queue: death.queue.to_owned(),
+            cause,
+            reason,
+            attempts: death.count,
+            has_returned,
+            is_of_amqp: true,
+            ..unknown
+        }
     }
 
     fn of_sqs(record: &Record, unknown: &Self) -> Option<Self> {
@@ -98,20 +106,44 @@ impl<'a> Targets<'a> {
         Self(image, of_queues.chain(of_subscriptions).collect())
     }
 
+    /// Returns whether a dead-letter exchange can lead to a queue.
+    pub(super) fn serves_amqp(&self, declared: &Declared) -> bool {
+        declared.for_amqp(self.0).is_some()
+    }
+
+    /// Returns the past of a message in a queue. One that both protocols use can hold the dead letters of both.
+    pub(super) fn past_of(&self, declared: &Declared, record: &Record) -> Past {
+        let unknown = Past { at: record.timestamp, ..Past::default() };
+        if matches!(declared, Declared::Sqs(_))
+            && let Some(past) = Past::of_sqs(record, &unknown)
+        {
+            return past;
+        }
+        match declared.for_amqp(self.0) {
+            Some(queue) => Past::of_amqp(queue, record, unknown),
+            None => unknown,
+        }
+    }
+
     /// Returns whether a message that waits in a queue is a dead letter, and not a job.
     pub(super) fn is_dead_letter(&self, declared: &Declared, past: &Past, used: Use) -> bool {
         match declared {
+            Declared::Sqs(_) if past.is_of_amqp => {
+                declared.for_amqp(self.0).is_some_and(|queue| self.is_dead_letter_of_amqp(queue, past, used))
+            }
             Declared::Sqs(queue) => {
                 let is_second_try = queue.redrive.is_some() && (used.has_workers || used.has_acks);
                 !is_second_try && (past.has_died() || self.1.contains(queue.name.as_str()))
             }
-            Declared::Amqp(queue) => {
-                let is_for_jobs = used.has_workers || used.has_acks || !is_named_for_dead_letters(&queue.name);
-                let was_delayed = past.cause == DeathCause::Expired && is_for_jobs;
-                let will_return = || passes_on(queue, past) && self.leads_back(queue, past);
-                past.has_died() && !past.has_returned && !was_delayed && !will_return()
-            }
+            Declared::Amqp(queue) => self.is_dead_letter_of_amqp(queue, past, used),
         }
+    }
+
+    fn is_dead_letter_of_amqp(&self, queue: &Queue, past: &Past, used: Use) -> bool {
+        let is_for_jobs = used.has_workers || used.has_acks || !is_named_for_dead_letters(&queue.name);
+        let was_delayed = past.cause == DeathCause::Expired && is_for_jobs;
+        let will_return = || passes_on(queue, past) && self.leads_back(queue, past);
+        past.has_died() && !past.has_returned && !was_delayed && !will_return()
     }
 
     /// Returns whether a message that expires in a queue may get back to the one in which it died.
@@ -127,6 +159,8 @@ impl<'a> Targets<'a> {
         let has_failed = past.has_died() && past.cause != DeathCause::Expired;
         match declared {
             _ if self.is_dead_letter(declared, past, used) => QueueRole::DeadLetters,
+            // The target of a redrive policy stays one, whatever AMQP has put into it.
+            Declared::Sqs(_) if self.is_dead_letter(declared, &Past::default(), used) => QueueRole::DeadLetters,
             Declared::Amqp(queue) if passes_on(queue, past) && !used.has_workers && (!used.has_acks || has_failed) => {
                 QueueRole::Retry
             }

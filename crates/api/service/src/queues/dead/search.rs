@@ -13,7 +13,7 @@ use crate::queues::Declared;
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::partitions::LedPartition;
 use crate::queues::records::stored_within;
-use crate::queues::roles::{Past, Targets};
+use crate::queues::roles::Targets;
 use crate::queues::status::status_of;
 use crate::{Result, Service};
 
@@ -125,7 +125,7 @@ impl LedPartition {
             let offsets = look.await?;
             let (records, searched) = stored_within(&self.handle, &offsets, ANSWER_BYTES, Duration::MAX).await?;
             next = offsets.get(searched).copied().unwrap_or(last.saturating_add(1));
-            let pasts = records.iter().map(|record| (record.offset, Past::of(declared, record)));
+            let pasts = records.iter().map(|record| (record.offset, targets.past_of(declared, record)));
             let dead = pasts.filter(|(_, past)| targets.is_dead_letter(declared, past, used));
             let statuses = dead.map(|(offset, past)| (offset, past.into_status()));
             let matching = statuses.filter(|(_, status)| filter.matches_status(status)).collect();

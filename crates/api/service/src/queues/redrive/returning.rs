@@ -52,6 +52,7 @@ impl Service {
         for (origin, messages) in by_origin {
             let (count, mut offsets) = (messages.len(), messages.iter().map(|dead| dead.offset).collect::<Vec<_>>());
             if let Some(name) = &origin {
+                let queue = &queue.as_target_of(&self.router.image(), name);
                 let (stored, refusal) = match self.origin_of(queue, &part.topic, name) {
                     Ok(_) if validate_only => (offsets, None),
                     Ok(origin) => self.store_returned(queue, PartitionId::new(partition), &origin, messages).await,
