@@ -55,6 +55,8 @@ def test_each_queue_of_a_topic_gets_every_record_and_its_workers_share_them(node
     topic = new_topic(nodes)
     billing, shipping = attach(nodes, sqs, topic), attach(nodes, sqs, topic)
     assert "exists already" in nodes.command(f"queue create {billing.name} --topic {topic}")
+    for line in f"produce {billing.name} lost", f"consume {billing.name}", f"topic describe {billing.name}":
+        assert f"a queue on the topic '{topic}'" in nodes.command(line, fails=True)
     fill(nodes, topic)
     assert channel.queue_declare(billing.name, durable=True).method.message_count == 3
     method, _, body = get(channel, billing.name)

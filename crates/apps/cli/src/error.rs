@@ -43,6 +43,9 @@ pub(crate) enum CliError {
         /// What the user probably meant.
         hint: String,
     },
+    /// A command about topics was given the name of an attached queue, which no topic can have.
+    #[error("'{queue}' is no topic, but a queue on the topic '{topic}'")]
+    NamesQueue { queue: String, topic: String, original: Box<Self> },
     /// A server accepts connections, but not those of this client.
     #[error("{message}")]
     WrongPort {

@@ -36,6 +36,9 @@ impl CliError {
                 Some(advice) => format!("{hint}\n  {advice}"),
                 None => hint.clone(),
             }),
+            Self::NamesQueue { queue, topic, .. } => {
+                Some(format!("name the topic '{topic}' instead, or see 'highwater queue stats {queue}'"))
+            }
             Self::WrongPort { advice, .. } => Some((*advice).to_owned()),
             Self::Start(error) => about_port(error),
             Self::NeedsYes(_) => Some("add --yes, or -y, to confirm".to_owned()),

@@ -30,6 +30,7 @@ impl CliError {
         match self {
             Self::Client { source, .. } => source.exit_code(),
             Self::Mistyped { source, .. } | Self::WrongPort { original: source, .. } => source.exit_code(),
+            Self::NamesQueue { original, .. } => original.exit_code(),
             Self::Produce { cause, .. } => cause.exit_code(),
             Self::Interrupted => INTERRUPTED,
             Self::Usage(_) | Self::TopicName(_) | Self::NeedsYes(_) | Self::Config(_) => WRONG_USAGE,

@@ -1,6 +1,8 @@
 //! The nearest name that exists, for an error about one that does not.
 
+use highwater_client::QueueListing;
 use highwater_notation::shown::shell_word;
+use highwater_service::queues::ATTACHED_KIND;
 use highwater_types::ErrorCode;
 
 use super::{CliError, Subject};
@@ -11,8 +13,21 @@ use crate::queue::QueueName;
 
 /// Adds to an error what the user probably meant. Asks the cluster for the names that it has.
 pub(crate) async fn with_hint(error: CliError, connect: &ConnectArgs) -> CliError {
+    if let Some(QueueListing { group, topic, .. }) = attached_queue(&error, connect).await {
+        return CliError::NamesQueue { queue: group, topic, original: Box::new(error) };
+    }
     let hint = hint(&error, connect).await;
     error.hinting(hint)
+}
+
+/// Returns the attached queue that has the name of the topic which was not found.
+async fn attached_queue(error: &CliError, connect: &ConnectArgs) -> Option<QueueListing> {
+    let CliError::Client { subject: Subject::Topic(topic), source } = error else { return None };
+    if source.code() != Some(ErrorCode::UnknownTopic) {
+        return None;
+    }
+    let is_attached = |queue: &QueueListing| queue.kind.as_deref() == Some(ATTACHED_KIND);
+    ask(connect, queues).await.into_iter().find(|queue| queue.group == topic.as_str() && is_attached(queue))
 }
 
 /// Returns the hint for a command about queues that was given the name of a consumer group.
