@@ -201,12 +201,20 @@ impl Cluster {
 
     /// Returns a node's replica of the first partition.
     pub(super) fn replica(&self, number: usize, topic: &str) -> Option<PartitionHandle> {
-        self.machine(number).serving()?.router.partition(&topic.parse().unwrap(), PartitionId::new(0)).ok()
+        self.replica_of(number, topic, 0)
+    }
+
+    fn replica_of(&self, number: usize, topic: &str, partition: u32) -> Option<PartitionHandle> {
+        self.machine(number).serving()?.router.partition(&topic.parse().unwrap(), PartitionId::new(partition)).ok()
     }
 
     pub(super) fn leader(&self, topic: &str) -> Option<usize> {
+        self.leader_of(topic, 0)
+    }
+
+    pub(super) fn leader_of(&self, topic: &str, partition: u32) -> Option<usize> {
         let term = |number| {
-            Some(self.replica(number, topic)?.leadership())
+            Some(self.replica_of(number, topic, partition)?.leadership())
                 .filter(|led| led.serves_writes)
                 .map(|led| (led.term, number))
         };

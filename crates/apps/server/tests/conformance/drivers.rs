@@ -3,6 +3,7 @@
 pub(super) mod amqp;
 pub(super) mod grpc;
 pub(super) mod http;
+pub(super) mod in_turn;
 pub(super) mod lines;
 pub(super) mod redis;
 pub(super) mod share;

@@ -1,4 +1,4 @@
-//! Queues that are attached to a topic with three partitions, with workers of AMQP and SQS.
+//! Queues that are attached to a topic with three partitions, with workers of every protocol.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use super::amqp_queues::{DELAY, bind_to_fanout, declare_with, delaying};
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::drivers::amqp::{self, connect, publishing_to};
 use super::drivers::sqs::{self, Sqs};
-use super::drivers::{Driver, NewDriver, Outcome, QUEUE, Scene, grpc, http, lines};
+use super::drivers::{Driver, NewDriver, Outcome, QUEUE, Scene, grpc, http, in_turn, lines, redis, share};
 use super::machine::Power;
 use super::random::{cause_faults, random_faults_lose_and_repeat_nothing};
 use crate::amqp::harness::{Client, encoded};
@@ -117,6 +117,29 @@ fn random_faults_lose_and_repeat_nothing_for_the_workers_of_its_group() {
     for new in [grpc::new, http::new, lines::new] {
         under_random_faults(new, http::GROUP);
     }
+}
+
+#[test]
+fn random_faults_lose_and_repeat_nothing_for_share_consumers() {
+    let new: NewDriver = |cluster, _, name| {
+        in_turn::new(PARTITIONS, |partition| {
+            share::of_partition(cluster.clone(), &format!("{name}-{partition}"), partition)
+        })
+    };
+    under_random_faults(new, http::GROUP);
+}
+
+/// Redis's clients cannot join the group of a queue, so they have their own.
+#[test]
+fn random_faults_lose_and_repeat_nothing_over_redis_beside_the_queue() {
+    let new: NewDriver = |cluster, node, name| {
+        in_turn::new(PARTITIONS, |partition| redis::of_partition(cluster.clone(), node, name, partition))
+    };
+    simulate(3, async |cluster| {
+        create_topic(cluster, QUEUE, PARTITIONS).await;
+        attach(cluster, QUEUE, QUEUE).await;
+        random_faults_lose_and_repeat_nothing(&Scene::new(cluster, new).await).await;
+    });
 }
 
 #[test]

@@ -14,11 +14,27 @@ struct Redis {
     cluster: Cluster,
     node: usize,
     name: String,
+    key: String,
     client: Option<Client>,
 }
 
 pub(in crate::conformance) fn new(cluster: Cluster, node: usize, name: &str) -> Box<dyn Driver> {
-    Box::new(Redis { cluster, node, name: name.to_owned(), client: None })
+    Box::new(Redis { cluster, node, name: name.to_owned(), key: QUEUE.to_owned(), client: None })
+}
+
+pub(in crate::conformance) fn of_partition(
+    cluster: Cluster,
+    node: usize,
+    name: &str,
+    partition: u32,
+) -> Box<dyn Driver> {
+    Box::new(Redis {
+        cluster,
+        node,
+        name: name.to_owned(),
+        key: format!("highwater:{QUEUE}:{partition}"),
+        client: None,
+    })
 }
 
 /// Returns a connection after its login; `None` if the node does not accept it.
@@ -52,24 +68,29 @@ impl Driver for Redis {
     }
 
     async fn declare(&mut self) {
-        assert_eq!(self.call(&["XGROUP", "CREATE", QUEUE, GROUP, "0", "MKSTREAM"]).await.unwrap().text(), "OK");
+        let key = self.key.clone();
+        assert_eq!(self.call(&["XGROUP", "CREATE", &key, GROUP, "0", "MKSTREAM"]).await.unwrap().text(), "OK");
         // A stream keeps what its groups have finished, unless it is told otherwise.
         self.cluster.configure(QUEUE, &[("retention.queues", "interest")]).await;
     }
 
     async fn publish(&mut self, body: &str) -> Outcome {
-        told_by(self.call(&["XADD", QUEUE, "*", "value", body]).await.as_ref())
+        let key = self.key.clone();
+        told_by(self.call(&["XADD", &key, "*", "value", body]).await.as_ref())
     }
 
     async fn take(&mut self) -> Option<Taken> {
         let name = self.name.clone();
-        let read = ["XREADGROUP", "GROUP", GROUP, &name, "COUNT", "1", "CLAIM", "30000", "STREAMS", QUEUE, ">"];
+        let key = self.key.clone();
+        let read = ["XREADGROUP", "GROUP", GROUP, &name, "COUNT", "1", "CLAIM", "30000", "STREAMS", &key, ">"];
         let (receipt, body) = self.call(&read).await?.read_entries().pop()?;
         Some(Taken { body, receipt })
     }
 
     async fn settle(&mut self, taken: &Taken, is_ack: bool) -> Outcome {
-        let (ack, nack) = (["XACK", QUEUE, GROUP], ["XNACK", QUEUE, GROUP, "FAIL", "IDS", "1"]);
+        let key = self.key.clone();
+        let ack = ["XACK", &key, GROUP];
+        let nack = ["XNACK", &key, GROUP, "FAIL", "IDS", "1"];
         let words = [if is_ack { &ack[..] } else { &nack }, &[&taken.receipt]].concat();
         told_by(self.call(&words).await.as_ref())
     }

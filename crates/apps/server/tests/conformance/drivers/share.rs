@@ -29,6 +29,7 @@ const REFUSALS: [i16; 2] = [6, 121];
 struct Kafka {
     cluster: Cluster,
     member: String,
+    partition: i32,
     session: Option<ShareSession>,
 }
 
@@ -41,13 +42,18 @@ struct ShareSession {
 }
 
 pub(in crate::conformance) fn new(cluster: Cluster, _node: usize, name: &str) -> Box<dyn Driver> {
-    Box::new(Kafka { cluster, member: name.to_owned(), session: None })
+    of_partition(cluster, name, 0)
+}
+
+pub(in crate::conformance) fn of_partition(cluster: Cluster, name: &str, partition: u32) -> Box<dyn Driver> {
+    Box::new(Kafka { cluster, member: name.to_owned(), partition: partition.cast_signed(), session: None })
 }
 
 impl Kafka {
     /// Takes the session with the leader, or a new one. It does not call a frozen node, which stands for a short timeout.
     fn session(&mut self) -> Option<ShareSession> {
-        let node = self.cluster.leader(QUEUE).filter(|node| self.cluster.machine(*node).power == Power::On)?;
+        let leader = self.cluster.leader_of(QUEUE, self.partition.cast_unsigned());
+        let node = leader.filter(|node| self.cluster.machine(*node).power == Power::On)?;
         let topic = self.cluster.machine(node).serving()?.router.topic(&QUEUE.parse().unwrap()).ok()?.id.to_bytes();
         let new = || {
             Some(ShareSession {
@@ -78,6 +84,7 @@ impl Kafka {
         let mut session = self.session.take()?;
         let batch = AcknowledgementBatch::default().with_first_offset(offset).with_last_offset(offset);
         let partition = AcknowledgePartition::default()
+            .with_partition_index(self.partition)
             .with_acknowledgement_batches(vec![batch.with_acknowledge_types(vec![kind])]);
         let request = ShareAcknowledgeRequest::default()
             .with_group_id(Some(text(GROUP).into()))
@@ -136,19 +143,19 @@ impl Driver for Kafka {
 
     async fn publish(&mut self, body: &str) -> Outcome {
         let Some(session) = self.session() else { return Outcome::Refused };
-        let answer = self.call(session, 9, produce_request(QUEUE, -1, &[(0, batch(&[body.as_bytes()]))])).await;
+        let answer =
+            self.call(session, 9, produce_request(QUEUE, -1, &[(self.partition, batch(&[body.as_bytes()]))])).await;
         outcome_of(answer.map(|answer| answer.responses[0].partition_responses[0].error_code))
     }
 
     async fn take(&mut self) -> Option<Taken> {
         let mut session = self.session()?;
+        let partition = FetchPartition::default().with_partition_index(self.partition);
         let request = ShareFetchRequest::default()
             .with_group_id(Some(text(GROUP).into()))
             .with_member_id(Some(text(&self.member)))
             .with_share_session_epoch(session.epoch)
-            .with_topics(vec![
-                FetchTopic::default().with_topic_id(session.topic).with_partitions(vec![FetchPartition::default()]),
-            ])
+            .with_topics(vec![FetchTopic::default().with_topic_id(session.topic).with_partitions(vec![partition])])
             .with_max_records(1);
         session.epoch += 1;
         let answer = self.call(session, 1, request).await?;
