@@ -1,16 +1,19 @@
 """Queues on any topic and with several partitions, which the workers of SQS and AMQP share."""
 
+import base64
 import contextlib
 import json
 import os
 import subprocess
 import sys
+import urllib.error
 import uuid
 
 import botocore.exceptions
 import confluent_kafka
 import pika
 import pytest
+import redis
 
 from nodes import SECONDS_MAX, until
 from sdk import Queue, bodies, client, entries, handles, refused, unique
@@ -217,6 +220,81 @@ def test_a_fifo_queue_with_partitions_is_not_subscribed_to_a_topic_that_deduplic
     for group in "abcdef":
         sns.publish(TopicArn=across_groups, Message="once", MessageGroupId=group, MessageDeduplicationId="same")
     assert standard.counts() == (1, 0, 0)
+
+
+@pytest.fixture
+def streams(nodes):
+    host, port = nodes.address("redis").split(":")
+    with redis.Redis(host, int(port), protocol=2) as connection:
+        yield connection
+
+
+def test_clients_of_redis_can_look_at_the_group_of_a_queue_but_not_change_it(nodes, sqs, streams):
+    key = unique()
+    streams.xadd(key, {"value": "job"})
+    queue = attach(nodes, sqs, key)
+    assert queue.counts() == (1, 0, 0)
+    for command in "XGROUP DESTROY {0} {1}", "XGROUP SETID {0} {1} $", "XREADGROUP GROUP {1} me STREAMS {0} >":
+        with pytest.raises(redis.ResponseError, match="belongs to a queue"):
+            streams.execute_command(*command.format(key, queue.name).split())
+    assert streams.xinfo_consumers(key, queue.name) == []
+    assert bodies(queue.take(1)) == ["job"]
+
+
+def test_a_queue_does_not_take_over_a_group_with_consumers_of_redis(nodes, streams):
+    topic = new_topic(nodes)
+    fill(nodes, topic)
+    key = f"highwater:{topic}:2"
+    name = unique()
+    streams.xgroup_create(key, name, "0")
+    streams.xreadgroup(name, "me", {key: ">"})
+    assert "read it as a stream" in nodes.command(f"queue create {name} --topic {topic}", fails=True)
+    assert streams.xack(key, name, "1-0") == 1
+    streams.xgroup_delconsumer(key, name, "me")
+    nodes.command(f"queue create {name} --topic {topic}")
+
+
+def test_a_receipt_handle_does_not_outlive_its_queue(nodes, sqs):
+    topic = new_topic(nodes)
+    queue = attach(nodes, sqs, topic)
+    fill(nodes, topic)
+    [message] = queue.take(1)
+    queue.delete_queue()
+    nodes.command(f"queue create {queue.name} --topic {topic}")
+    until("the node knows the new queue", lambda: queue.name in str(sqs.list_queues(QueueNamePrefix=queue.name)))
+    with refused("ReceiptHandleIsInvalid"):
+        queue.delete(message)
+    assert sorted(bodies(queue.take(3))) == ["0", "1", "2"]
+
+
+def receive_over_http(nodes, name, headers=None):
+    headers = {"content-type": "application/json"} | (headers or {})
+    return json.loads(nodes.http(f"/v1/queues/{name}/receive", b'{"wait":"5s"}', headers))["messages"]
+
+
+def test_a_worker_of_http_goes_on_while_a_partition_has_no_leader(start):
+    nodes = start(3)
+    topic = unique()
+    nodes.command(f"topic create {topic} --partitions 3 --replicas 1")
+    name = attach(nodes, client("sqs", nodes.url(1)), topic).name
+    fill(nodes, topic)
+    nodes.kill(3)
+    assert len(receive_over_http(nodes, f"{topic}/{name}") + receive_over_http(nodes, f"{topic}/{name}")) == 2
+
+
+def test_the_denial_of_an_attached_queue_holds_for_those_who_name_its_group(start):
+    nodes = require_logins(start(1, AUDITED))
+    topic = new_topic(nodes)
+    name = attach(nodes, Key(nodes).client(), topic).name
+    nodes.command(f"produce {topic} first second")
+    [user] = nodes.rows("user create app")
+    login = {"authorization": "Basic " + base64.b64encode(f"app:{user['password']}".encode()).decode()}
+    nodes.command(f"acl allow app read topic:{topic} group:{name}")
+    assert len(receive_over_http(nodes, f"{topic}/{name}", login)) == 1
+    nodes.command(f"acl deny app read topic:{name}")
+    with pytest.raises(urllib.error.HTTPError, match="403") as caught:
+        receive_over_http(nodes, f"{topic}/{name}", login)
+    assert f"'read' for topic '{name}'" in caught.value.read().decode()
 
 
 def test_an_attached_queue_gives_no_more_than_the_rules_of_its_topic(start):

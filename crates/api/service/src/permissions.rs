@@ -191,7 +191,8 @@ impl Service {
         // Only a user who may see an attached queue learns what its topic is.
         let sees_it = self.may_in(&image, &Access { operation: Operation::Describe, ..access.clone() });
         let of_topic = image.access_to_records(access).filter(|of_topic| sees_it && !self.may_in(&image, of_topic));
-        let access = of_topic.as_ref().unwrap_or(access);
+        let of_queue = image.denial_of_queue(user, self.address(), access);
+        let access = of_topic.as_ref().or(of_queue.as_ref()).unwrap_or(access);
         let Access { operation, resource, is_prefix, .. } = access;
         let mut name = access.shown_name().into_owned();
         shorten(&mut name, MESSAGE_BYTES_MAX / 2);

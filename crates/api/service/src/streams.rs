@@ -17,6 +17,7 @@ mod entries;
 mod groups;
 mod keys;
 mod leader;
+mod named_queues;
 mod other_topics;
 mod survey;
 mod turns;
@@ -47,7 +48,7 @@ pub(crate) use self::other_topics::Ids;
 pub use self::other_topics::{NewRecord, OtherTopic};
 use self::other_topics::{no_stream, partition_named};
 pub use self::survey::{Survey, Wanted};
-use crate::queues::{Call, Declared, Worker};
+use crate::queues::{Call, Worker};
 use crate::{ApiError, Result, Service};
 
 /// The longest name, in bytes.
@@ -231,12 +232,10 @@ impl Stream {
         if !call.only_reads() && !call.only_waits() {
             self.service.note_write(topic.replicas);
         }
-        let (id, ids, router) = (topic.id, Ids::of_topic(&topic), &self.service.router);
-        if let Some((group, _)) = &names
-            && ids == Ids::OfOffsets
-            && Declared::of(&router.image(), id, group.as_str()).is_some()
-        {
-            return Err(ApiError::invalid(format!("group '{group}' belongs to a queue; use another name")));
+        let id = topic.id;
+        let router = &self.service.router;
+        if let Some((group, _)) = &names {
+            named_queues::check_call(&router.image(), &topic, group, &call)?;
         }
         let worker = Worker::of_stream(&self.service, topic, names, matches!(call, StreamCall::Take(_)))?;
         let is_deleted = |image: &highwater_metadata::MetadataImage| image.topic_by_id(id).is_none();

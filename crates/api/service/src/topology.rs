@@ -95,7 +95,7 @@ impl VirtualHost {
         if let Request::DeclareQueue { queue, may_adopt: true } = &request
             && let Some(topic) = queue.attached_to()
         {
-            Box::pin(self.service.check_no_share_group(topic, queue.group())).await?;
+            Box::pin(self.service.check_takeover(topic, queue.group())).await?;
         }
         let Reply::Queue { queue, is_new } = self.submit(request).await? else {
             return Err(ApiError::from(ControllerError::WrongReply).into());

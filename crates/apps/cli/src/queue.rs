@@ -31,7 +31,7 @@ use crate::topic_arg::TopicArg;
 /// The subcommands of `highwater queue`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueVerb {
-    /// Give a topic a named queue, for the workers of AMQP, SQS and all other protocols
+    /// Give a topic a named queue, which the workers of AMQP and SQS can share
     Create(Box<create::CreateArgs>),
     /// Create a queue group of a topic, or change its settings
     Set(Box<set::SetArgs>),

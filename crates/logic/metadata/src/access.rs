@@ -137,6 +137,9 @@ impl<'a> Access<'a> {
 impl MetadataImage {
     /// Returns whether the rules allow something to a user at this address.
     pub fn allows(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
+        if self.denial_of_queue(user, from, access).is_some() {
+            return false;
+        }
         if self.has_permission(user, from, access) {
             return self.access_to_records(access).is_none_or(|of_topic| self.has_permission(user, from, &of_topic));
         }
@@ -163,6 +166,17 @@ impl MetadataImage {
         }
         let topic = self.topology().queue(DEFAULT_VHOST, &access.name)?.attached_to()?;
         Some(Access::topic(access.operation, topic))
+    }
+
+    /// Returns the access to an attached queue that a rule denies, given the same access to the queue's group. The
+    /// protocols that name the topic and the group would otherwise lead around that rule.
+    pub fn denial_of_queue<'a>(&self, user: &str, from: Option<IpAddr>, access: &'a Access<'_>) -> Option<Access<'a>> {
+        if access.resource != ResourceKind::Group || access.is_prefix {
+            return None;
+        }
+        self.topology().queue(DEFAULT_VHOST, &access.name)?.attached_to()?;
+        let of_queue = Access::topic(access.operation, &access.name);
+        self.denies(user, from, &of_queue).then_some(of_queue)
     }
 
     /// Returns whether a rule denies something that needs no rule to be allowed.

@@ -74,11 +74,15 @@ impl Declared {
     }
 
     /// Returns the name by which its clients know it.
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match self {
             Self::Amqp(queue) => &queue.name,
             Self::Sqs(queue) => queue.name.as_str(),
         }
+    }
+
+    pub(crate) fn is_attached(&self) -> bool {
+        matches!(self, Self::Amqp(queue) if queue.is_attached())
     }
 
     /// Returns whether its topic existed before it, and so outlives it.
@@ -223,13 +227,22 @@ impl Service {
         local.declare(configure).await
     }
 
-    /// Refuses to give the queue group of a share group to a queue.
-    pub(crate) async fn check_no_share_group(&self, topic: &str, group: &str) -> Result<()> {
+    /// Refuses to give a queue group to a new queue if its present clients could not go on with it.
+    pub(crate) async fn check_takeover(&self, topic: &str, group: &str) -> Result<()> {
         // The controller refuses an unknown topic and an invalid name, with a reason that names the queue.
         let (Some(_), Ok(id)) = (self.router.image().topic_named(topic).map(drop), GroupId::new(group)) else {
             return Ok(());
         };
-        let config = self.as_node().into_entry_node().queue_config(topic, &id).await?;
+        if self.declared(topic, group).is_some() || !self.is_at(FeatureLevel::SHARED_QUEUES) {
+            return Ok(());
+        }
+        let node = self.as_node().into_entry_node();
+        if node.has_assignees(topic, &id).await? {
+            return Err(ApiError::invalid(format!(
+                "the group '{group}' of topic '{topic}' has consumers that read it as a stream; choose another name"
+            )));
+        }
+        let config = node.queue_config(topic, &id).await?;
         if config.is_some_and(|config| config.share.is_some()) {
             return Err(ApiError::invalid(format!(
                 "'{group}' is a share group of topic '{topic}'; choose another name"

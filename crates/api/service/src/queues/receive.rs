@@ -5,14 +5,18 @@ use std::time::Duration;
 use highwater_proto::v1;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 
-use super::Worker;
+use super::{Declared, Worker};
 use crate::{ApiError, Result, Service};
 
 impl Service {
     /// Returns a worker without a stream, and creates its queue group where that is missing.
     pub(crate) async fn poller(&self, topic: &str, group: &str, name: &str, partition: Option<u32>) -> Result<Worker> {
         let worker = Worker { is_polling: true, ..Worker::new(self, topic, group, name, partition)? };
-        self.ensure_queue(topic, &worker.group, partition).await.map(|()| worker)
+        // The leaders create the group of a declared queue, so a partition without a leader holds up no other one.
+        if Declared::of(&self.router.image(), worker.topic.id, group).is_none() {
+            self.ensure_queue(topic, &worker.group, partition).await?;
+        }
+        Ok(worker)
     }
 
     /// Returns the messages that are available now, or the first ones that arrive.

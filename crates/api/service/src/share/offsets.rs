@@ -14,7 +14,7 @@ use highwater_proto::v1;
 use highwater_types::{ErrorCode, LeaderEpoch, TopicId, TopicPartition};
 
 use crate::groups::CoordinatedGroup;
-use crate::queues::CALLS_MAX;
+use crate::queues::{CALLS_MAX, Declared};
 use crate::topics::cluster;
 use crate::{ApiError, Result};
 
@@ -69,6 +69,9 @@ impl CoordinatedGroup<'_> {
     /// Restarts a share group for an operator, whose offsets no mirror replaces afterwards.
     pub(crate) async fn reset_share(&self, starts: BTreeMap<TopicPartition, i64>) -> Result<Results<()>> {
         let topics: BTreeSet<TopicId> = starts.keys().map(|at| at.topic).collect();
+        for topic in &topics {
+            self.check_no_queue(*topic, "use 'highwater queue purge' or 'highwater queue replay'")?;
+        }
         for topic in topics {
             self.service.keep_from_mirror(topic, self.id.as_str(), true).await?;
         }
@@ -81,12 +84,7 @@ impl CoordinatedGroup<'_> {
             let message = format!("share group '{}' has no offsets in topic '{}'", self.id, topic.name);
             return Err(ApiError::new(ErrorCode::UnknownTopic, message));
         }
-        if self.service.declared(topic.name.as_str(), self.id.as_str()).is_some() {
-            return Err(ApiError::invalid(format!(
-                "the group '{}' holds the state of the queue '{}'; use 'highwater queue delete'",
-                self.id, topic.name
-            )));
-        }
+        self.check_no_queue(topic.id, "use 'highwater queue delete'")?;
         let request =
             v1::DeleteQueueRequest { topic: topic.name.to_string(), group: self.id.to_string(), partition: None };
         unless_missing(self.service.delete_group_only(request).await)?;
@@ -103,6 +101,14 @@ impl CoordinatedGroup<'_> {
             }
         }
         self.ask_share(Request::Delete).await.map(drop)
+    }
+
+    /// Refuses to discard the state of a queue of AMQP or SQS. Its workers are no members, so the coordinator does not
+    /// protect them.
+    fn check_no_queue(&self, topic: TopicId, advice: &str) -> Result<()> {
+        let Some(queue) = Declared::of(&self.service.router.image(), topic, self.id.as_str()) else { return Ok(()) };
+        let text = format!("the group '{}' holds the state of the queue '{}'; {advice}", self.id, queue.name());
+        Err(ApiError::invalid(text))
     }
 
     fn topic(&self, id: TopicId) -> Result<Arc<Topic>> {

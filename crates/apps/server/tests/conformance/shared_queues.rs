@@ -9,6 +9,10 @@ use highwater_amqp_wire::Method;
 use highwater_proto::v1;
 use highwater_routing::table::{Table, Value};
 use highwater_tests::wait::until;
+use kafka_protocol::messages::AlterShareGroupOffsetsRequest;
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +24,7 @@ use super::drivers::{Driver, NewDriver, Outcome, QUEUE, Scene, grpc, http, in_tu
 use super::machine::Power;
 use super::random::{cause_faults, random_faults_lose_and_repeat_nothing};
 use crate::amqp::harness::{Client, encoded};
+use crate::kafka::harness::text;
 
 const PARTITIONS: u32 = 3;
 const TOPIC: &str = "orders";
@@ -317,6 +322,27 @@ fn a_queue_keeps_the_settings_of_the_group_that_it_takes_over() {
         let before = settings().await;
         attach(cluster, QUEUE, TOPIC).await;
         assert_eq!(settings().await, before);
+    });
+}
+
+#[test]
+fn the_reset_of_a_share_group_leaves_a_queue_alone() {
+    simulate(1, async |cluster| {
+        let mut client = attach_to_new_topic(cluster, 1).await;
+        produce(cluster, 0, 7).await;
+        let to_end = AlterShareGroupOffsetsRequestPartition::default().with_start_offset(1);
+        let topic = AlterShareGroupOffsetsRequestTopic::default().with_topic_name(text(TOPIC).into());
+        let request = AlterShareGroupOffsetsRequest::default()
+            .with_group_id(text(QUEUE).into())
+            .with_topics(vec![topic.with_partitions(vec![to_end])]);
+        let mut stream = cluster.connect(0, "kafka").unwrap();
+        let is_refused = async || {
+            let answer = share::exchange(&mut stream, 0, request.clone()).await.unwrap();
+            assert_ne!(answer.error_code, 0);
+            answer.error_message.is_some_and(|text| text.contains("holds the state of the queue 'jobs'"))
+        };
+        until("the coordinator has loaded, and refuses", is_refused).await;
+        assert_eq!(client.declare(QUEUE).await, 1);
     });
 }
 

@@ -51,6 +51,8 @@ fn checksum(queue: &SqsQueue, content: &[u8]) -> [u8; 4] {
     sum.update(&queue.topic.to_bytes());
     if let Some(group) = &queue.named_group {
         sum.update(group.as_bytes());
+        // Its topic outlives it, and may get another queue with the same name.
+        sum.update(&queue.created_at.as_ms().to_le_bytes());
     }
     sum.update(content);
     sum.finalize().to_le_bytes()
