@@ -153,6 +153,13 @@ impl LocalQueue {
         }
     }
 
+    /// Has this worker counted for a while, although it has no stream. It is pinned if it uses no other partition.
+    pub(crate) fn note_poll(&self, is_pinned: bool) {
+        if let Some(partition) = self.partition() {
+            partition.queues().activity().polled(&self.group, &self.worker, is_pinned);
+        }
+    }
+
     /// Returns the list for the messages that this worker passes on to a client, in which operators see who has them.
     pub(crate) fn lend_to(&self, client: String) -> Lent {
         let lent = Lent::new(client);

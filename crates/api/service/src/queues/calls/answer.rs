@@ -56,7 +56,7 @@ pub(super) async fn answer(service: &Service, ask: &Ask) -> Result<Reply> {
         Box::pin(service.declare_group(declared, &queue, ask.partition, |config| config)).await?;
     }
     if let Some(is_pinned) = ask.poller {
-        replica.handle.queues().activity().polled(&queue.group, &queue.worker, is_pinned);
+        queue.note_poll(is_pinned);
     }
     Leader { service, replica, queue, declared, counts_copy }.answer(ask).await
 }

@@ -78,7 +78,7 @@ impl Leader<'_> {
         }
         let note = Assignment::Assign { to: self.queue.worker.clone(), messages: Vec::new(), last: None };
         self.queue.assign(note).await?;
-        self.replica.handle.queues().activity().polled(&self.queue.group, &self.queue.worker, false);
+        self.queue.note_poll(false);
         Ok(true)
     }
 }
