@@ -14,7 +14,7 @@ fix:
     cargo fmt --all
     cargo clippy --workspace --lib --bins --examples --benches --test '*' --fix --allow-dirty --allow-staged
 
-# generate the Rust code again after a change in proto/
+# generate the Rust code and the tables of calls again after a change in proto/
 proto:
     HIGHWATER_UPDATE_SCRIPTS=1 cargo test --locked -p highwater-proto --test generated
 

@@ -82,6 +82,7 @@ def cases(scene: Scene) -> Iterator[tuple[str, Case]]:
     for file in descriptor_pb2.FileDescriptorSet.FromString(compiled).file:
         pool.Add(file)
     tables = source("grpc/src/calls.rs") + source("grpc/src/streams.rs") + source("../base/proto/src/lib.rs")
+    tables += source("../base/proto/generated/tables.rs")
     with connect(scene) as channel:
         for path in dict.fromkeys(re.findall(r'"(/highwater\.[\w.]+/\w+)"', tables)):
             if path.endswith(INTERNAL):

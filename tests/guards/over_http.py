@@ -12,6 +12,11 @@ HEAD_BYTES_MAX = 30 << 10
 SMALL_BYTES_MAX = 240 << 10
 LARGE_BYTES_MAX = 17 << 20
 IN_PATHS = {"partition": "0", "offset": "0", "node": "1"}
+# The operations are those of gRPC, which has a case for each. These have the kinds of lists that JSON can make long.
+CALLS = {
+    "AlterTopic": {"name": APP, "set": entries("a", APP), "unset": [APP]},
+    "SeekGroup": {"group": APP, "targets": [{"topic": APP}]},
+}
 
 
 def to_json(value: object) -> bytes:
@@ -82,6 +87,10 @@ def _usual(name: str, schema: dict, named: dict) -> object:
 def cases(scene: Scene) -> Iterator[tuple[str, Case]]:
     """Return the cases for each operation of the specification."""
     specification = scene.ask("GET", "/v1/openapi.json")
+    del specification["paths"]["/v1/calls/{call}"]
+    for name, usual in CALLS.items():
+        route = f"POST /v1/calls/{name}"
+        yield route, Case(usual, to_json, partial(with_body, scene, route, {}), SMALL_BYTES_MAX)
     named = specification["components"]["schemas"]
     for path, operations in specification["paths"].items():
         for method, operation in operations.items():

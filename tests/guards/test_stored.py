@@ -50,6 +50,13 @@ def test_conditions_find_a_field_in_a_record_whose_tree_would_not_fit(scene):
     scene.restart()
 
 
+def test_a_call_in_json_returns_records_whose_headers_would_not_fit_into_a_tree(scene):
+    for _ in range(10):
+        store(scene, APP, "a", dict.fromkeys(map(str, range(65_000)), "a"))
+    succeeds(scene, "POST /v1/calls/PeekQueue", {"topic": APP, "group": APP, "with_records": True})
+    scene.restart()
+
+
 def test_a_record_cannot_pose_as_a_huge_table_of_another_protocol(scene):
     table = sized(b"\1aA" + sized(b"V" * RECORD_BYTES))
     store(scene, QUEUE, "a", {"amqp.exchange": "a", "amqp.routing-key": "a", "amqp.properties": b"\x20\0" + table})

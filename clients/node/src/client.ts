@@ -1,6 +1,7 @@
 // The entry point of the client.
 import { Access, type AccessOptions } from './access.js'
 import { configureQueue, createTopic, type QueueOptions, type TopicOptions } from './admin.js'
+import { type Admin, adminOf } from './calls.js'
 import { Connection, type Logger } from './connection.js'
 import { type ConsumeOptions, consume } from './group.js'
 import { Job, type JobId, type RequestOptions, Submitter } from './jobs.js'
@@ -21,6 +22,8 @@ const STANDARD_ERROR: Logger = { warn: message => console.warn(`highwater: ${mes
 
 /** A client of a cluster. It connects when it is used, and one is enough for a process. */
 export class Client {
+  /** The administrative calls, such as `admin.listTopics()`. */
+  readonly admin: Admin
   readonly #connection: Connection
   readonly #producer: Producer
   readonly #submitter: Submitter
@@ -36,6 +39,7 @@ export class Client {
     const addresses = typeof given === 'string' ? given.split(',') : given
     if (!Array.isArray(addresses)) throw new TypeError("the addresses come first: new Client('HOST:PORT', options)")
     this.#connection = new Connection(addresses, new Access(access), timeoutMs, logger)
+    this.admin = adminOf(this.#connection)
     this.#producer = new Producer(this.#connection)
     this.#submitter = new Submitter(this.#connection, this.#producer)
   }

@@ -14,6 +14,10 @@ export interface CallOptions {
   timeoutMs?: number
   /** The signal of a scope from `Connection.scope`. */
   signal?: AbortSignal
+  /** How long one node may take for its answer, even beyond `timeoutMs`. */
+  attemptMs?: number
+  /** If this is false, a request that may have been carried out is not sent again. */
+  mayRepeat?: boolean
 }
 
 /** How long a request may ask a node to wait, for records or for a job. */
@@ -54,21 +58,21 @@ export class Connection {
     return new Scope(this.#open.signal, signal)
   }
 
-  /** Sends a request until it is answered or the time is up. The request must be safe to repeat. */
+  /** Sends a request until it is answered or the time is up. By default it must be safe to repeat. */
   async call<I extends DescMessage, O extends DescMessage>(
     method: Method<I, O>,
     request: MessageInitShape<I>,
     options: CallOptions = {},
   ): Promise<MessageShape<O>> {
-    const { timeoutMs = this.timeoutMs, signal = this.#open.signal } = options
+    const { timeoutMs = this.timeoutMs, signal = this.#open.signal, mayRepeat = true } = options
     const deadline = performance.now() + timeoutMs
     const untrusted = new Set<Channel>()
     let mayBeDone = false
     for (let failures = 0; ; failures++) {
       const channel = this.#current
       try {
-        const attemptMs = Math.max(ATTEMPT_MS_MIN, Math.min(ATTEMPT_MS, deadline - performance.now()))
-        const answer = await channel.call(method, request, attemptMs, signal)
+        const usualMs = Math.max(ATTEMPT_MS_MIN, Math.min(ATTEMPT_MS, deadline - performance.now()))
+        const answer = await channel.call(method, request, options.attemptMs ?? usualMs, signal)
         this.#nextWarningAt = 0
         return answer
       } catch (error) {
@@ -76,7 +80,7 @@ export class Connection {
         if (!(error instanceof HighwaterError)) throw error
         // A later refusal does not undo what an earlier attempt may have done.
         mayBeDone ||= error.mayBeDone
-        const mayRetry = this.#failOver(channel, error, untrusted)
+        const mayRetry = this.#failOver(channel, error, untrusted) && (mayRepeat || !mayBeDone)
         const pauseMs = backoffMs(failures)
         if (!mayRetry || performance.now() + pauseMs >= deadline) throw withMayBeDone(error, mayBeDone)
         await pause(pauseMs, signal)

@@ -1,5 +1,6 @@
 // The public names of the module 'highwater'.
 export type { QueueOptions, TopicOptions } from './admin.js'
+export type { Admin } from './calls.js'
 export { Client, type ClientOptions } from './client.js'
 export type { Logger } from './connection.js'
 export { type Code, HighwaterError } from './errors.js'

@@ -6,8 +6,11 @@ from highwater._jobs import Job, JobError, JobTimeoutError, Result
 from highwater._record import Position, Record
 from highwater._sync import Client, Worker
 from highwater._worker import AsyncWorker, Message
+from highwater.v1._calls import Admin, AsyncAdmin
 
 __all__ = [
+    "Admin",
+    "AsyncAdmin",
     "AsyncClient",
     "AsyncWorker",
     "Client",

@@ -18,6 +18,7 @@ from highwater._record import Data, Headers, Position, Record, Value, header_pai
 from highwater._subscription import consume
 from highwater._worker import AsyncWorker, is_inside_worker
 from highwater.v1 import admin_pb2, common_pb2, produce_pb2, queue_pb2
+from highwater.v1._calls import AsyncAdmin
 
 _RECORD_BYTES_MAX = 17 << 20  # no topic allows more
 _QUEUE_HEADER = "highwater-queue"
@@ -57,6 +58,8 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         login = Login(user, password, token, token_file)
         self._connection = Connection(servers, Access(login, ca, certificate, certificate_key))
         self._queues = Queues(self._connection)
+        self.admin = AsyncAdmin(self._connection)
+        """The administrative calls, such as `admin.list_topics()`."""
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()

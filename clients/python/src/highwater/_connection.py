@@ -41,7 +41,7 @@ _ATTEMPT_SECONDS_MIN = 0.25  # a repetition with less time would time out, and l
 A = TypeVar("A", bound=Message)
 _encode = operator.methodcaller("SerializeToString")
 
-# The call that gives each kind of answer.
+# The call that gives each kind of answer, where the client makes it itself.
 _METHODS: dict[type[Message], str] = {
     admin_pb2.CreateTopicResponse: "/highwater.v1.AdminService/CreateTopic",
     admin_pb2.DescribeTopicResponse: "/highwater.v1.AdminService/DescribeTopic",
@@ -140,14 +140,23 @@ class Connection:
             )
         return self._channels[server]
 
-    async def call(self, kind: type[A], request: Message, *, seconds: float = 30, may_repeat: bool = True) -> A:
+    async def call(
+        self,
+        kind: type[A],
+        request: Message,
+        *,
+        path: str = "",
+        seconds: float = 30,
+        attempt_seconds: float = _ATTEMPT_SECONDS,
+        may_repeat: bool = True,
+    ) -> A:
         """Send a request until it is answered, for at most this time. Without `may_repeat` it is never done twice."""
         until, pauses, may_be_done = time.monotonic() + seconds, _pauses(), False
         last_start = until - min(_ATTEMPT_SECONDS_MIN, seconds / 4)
         closed = self.next_close()
         while True:
-            server, timeout = self._servers[0], max(0.001, min(_ATTEMPT_SECONDS, until - time.monotonic()))
-            call = self._channel(server).unary_unary(_METHODS[kind], _encode, kind.FromString)
+            server, timeout = self._servers[0], max(0.001, min(attempt_seconds, until - time.monotonic()))
+            call = self._channel(server).unary_unary(path or _METHODS[kind], _encode, kind.FromString)
             try:
                 with self._attempt():
                     answer: A = await call(request, timeout=timeout, metadata=self._access.login.metadata())

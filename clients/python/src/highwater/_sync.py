@@ -19,6 +19,7 @@ from highwater._handler import check, complete
 from highwater._interruptible import Interruptible
 from highwater._signals import stopped_by_signals
 from highwater._worker import AsyncWorker, Message, serving, settling
+from highwater.v1._calls import Admin
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -205,6 +206,8 @@ class Client(contextlib.AbstractContextManager["Client", None]):
             certificate=certificate,
             certificate_key=certificate_key,
         )
+        self.admin = Admin(self._client.admin, _wait)
+        """The administrative calls, such as `admin.list_topics()`."""
 
     def __exit__(self, *_: object) -> None:
         self.close()

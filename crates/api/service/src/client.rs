@@ -139,6 +139,14 @@ impl Client {
         Box::pin(async move { Ok(self.0.reader_memory().admit_bytes(self.0.holder(), bytes).await?) })
     }
 
+    /// Does work that grows with a request or an answer on another thread, in turn with the user's other such work.
+    pub fn aside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> BoxFuture<'_, crate::Result<T>> {
+        Box::pin(self.0.matching().aside(work))
+    }
+
     /// Returns the time since the node has started.
     pub fn uptime(&self) -> Duration {
         self.0.cluster_description.uptime()

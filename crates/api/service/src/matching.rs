@@ -82,6 +82,6 @@ impl<'a> Matching<'a> {
             let _place = place;
             work()
         });
-        done.await.map_err(|_| ApiError::new(ErrorCode::Internal, "the matching of a message was interrupted"))
+        done.await.map_err(|_| ApiError::new(ErrorCode::Internal, "the work on another thread was interrupted"))
     }
 }

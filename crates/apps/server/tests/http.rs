@@ -1,6 +1,7 @@
 //! Tests of the HTTP front of one node: the API, webhooks, the console without a browser, and who is let in.
 
 mod access;
+mod calls;
 mod console;
 mod jobs;
 mod management;

@@ -7,7 +7,7 @@ mod shape;
 mod view;
 
 use serde::Deserialize;
-use serde::de::{Error as _, IgnoredAny};
+use serde::de::{DeserializeSeed, Error as _, IgnoredAny};
 use serde_json::value::RawValue;
 use serde_json::{Error, Result};
 
@@ -35,14 +35,30 @@ pub fn read_large<'a, T: Deserialize<'a>>(json: &'a (impl AsRef<[u8]> + ?Sized))
     read_within(json.as_ref(), LARGE_TREE_BYTES_MAX)
 }
 
+/// Reads a text whose type is only known at run time, within the limit of [`read`].
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_as<'a, S: DeserializeSeed<'a>>(kind: S, json: &'a [u8]) -> Result<S::Value> {
+    check_tree(json, TREE_BYTES_MAX)?;
+    let mut reader = serde_json::Deserializer::from_slice(json);
+    let value = kind.deserialize(&mut reader)?;
+    reader.end().map(|()| value)
+}
+
 fn read_within<'a, T: Deserialize<'a>>(json: &'a [u8], bytes_max: usize) -> Result<T> {
+    check_tree(json, bytes_max)?;
+    serde_json::from_slice(json)
+}
+
+fn check_tree(json: &[u8], bytes_max: usize) -> Result<()> {
     if json.len() > bytes_max / shape::GROWTH_MAX && Shape::of(json).tree_bytes > bytes_max {
         let mib = bytes_max >> 20;
         return Err(Error::custom(format!(
             "it has so many values that they would take more than {mib} MiB; send fewer"
         )));
     }
-    serde_json::from_slice(json)
+    Ok(())
 }
 
 /// Checks the syntax of a text of any size.

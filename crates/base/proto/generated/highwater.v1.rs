@@ -2763,6 +2763,7 @@ pub mod admin_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// Creates a topic.
         pub async fn create_topic(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateTopicRequest>,
@@ -2787,6 +2788,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "CreateTopic"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes a topic with its records and its queues.
         pub async fn delete_topic(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTopicRequest>,
@@ -2888,6 +2890,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "AlterTopic"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the topics that the client may see.
         pub async fn list_topics(
             &mut self,
             request: impl tonic::IntoRequest<super::ListTopicsRequest>,
@@ -2937,6 +2940,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DescribeTopic"));
             self.inner.unary(req, path, codec).await
         }
+        /// Describes the cluster and its nodes.
         pub async fn describe_cluster(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeClusterRequest>,
@@ -3262,6 +3266,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "SetRoles"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes a user.
         pub async fn delete_user(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteUserRequest>,
@@ -3286,6 +3291,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the users.
         pub async fn list_users(
             &mut self,
             request: impl tonic::IntoRequest<super::ListUsersRequest>,
@@ -3335,6 +3341,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "AddRules"));
             self.inner.unary(req, path, codec).await
         }
+        /// Removes access rules.
         pub async fn remove_rules(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveRulesRequest>,
@@ -3359,6 +3366,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "RemoveRules"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the access rules.
         pub async fn list_rules(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRulesRequest>,
@@ -3408,6 +3416,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "CreateToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Withdraws a token.
         pub async fn delete_token(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTokenRequest>,
@@ -3432,6 +3441,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the tokens, sorted by name.
         pub async fn list_tokens(
             &mut self,
             request: impl tonic::IntoRequest<super::ListTokensRequest>,
@@ -3481,6 +3491,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "CreateAccessKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Withdraws an access key.
         pub async fn delete_access_key(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteAccessKeyRequest>,
@@ -3505,6 +3516,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteAccessKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the access keys, sorted by name.
         pub async fn list_access_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAccessKeysRequest>,
@@ -3635,6 +3647,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "AlterQuota"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the quotas.
         pub async fn list_quotas(
             &mut self,
             request: impl tonic::IntoRequest<super::ListQuotasRequest>,
@@ -3709,6 +3722,7 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteWebhook"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the webhooks.
         pub async fn list_webhooks(
             &mut self,
             request: impl tonic::IntoRequest<super::ListWebhooksRequest>,
@@ -3852,6 +3866,7 @@ pub mod admin_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AdminServiceServer.
     #[async_trait]
     pub trait AdminService: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates a topic.
         async fn create_topic(
             &self,
             request: tonic::Request<super::CreateTopicRequest>,
@@ -3859,6 +3874,7 @@ pub mod admin_service_server {
             tonic::Response<super::CreateTopicResponse>,
             tonic::Status,
         >;
+        /// Deletes a topic with its records and its queues.
         async fn delete_topic(
             &self,
             request: tonic::Request<super::DeleteTopicRequest>,
@@ -3890,6 +3906,7 @@ pub mod admin_service_server {
             tonic::Response<super::AlterTopicResponse>,
             tonic::Status,
         >;
+        /// Lists the topics that the client may see.
         async fn list_topics(
             &self,
             request: tonic::Request<super::ListTopicsRequest>,
@@ -3905,6 +3922,7 @@ pub mod admin_service_server {
             tonic::Response<super::DescribeTopicResponse>,
             tonic::Status,
         >;
+        /// Describes the cluster and its nodes.
         async fn describe_cluster(
             &self,
             request: tonic::Request<super::DescribeClusterRequest>,
@@ -4006,6 +4024,7 @@ pub mod admin_service_server {
             tonic::Response<super::SetRolesResponse>,
             tonic::Status,
         >;
+        /// Deletes a user.
         async fn delete_user(
             &self,
             request: tonic::Request<super::DeleteUserRequest>,
@@ -4013,6 +4032,7 @@ pub mod admin_service_server {
             tonic::Response<super::DeleteUserResponse>,
             tonic::Status,
         >;
+        /// Lists the users.
         async fn list_users(
             &self,
             request: tonic::Request<super::ListUsersRequest>,
@@ -4028,6 +4048,7 @@ pub mod admin_service_server {
             tonic::Response<super::AddRulesResponse>,
             tonic::Status,
         >;
+        /// Removes access rules.
         async fn remove_rules(
             &self,
             request: tonic::Request<super::RemoveRulesRequest>,
@@ -4035,6 +4056,7 @@ pub mod admin_service_server {
             tonic::Response<super::RemoveRulesResponse>,
             tonic::Status,
         >;
+        /// Lists the access rules.
         async fn list_rules(
             &self,
             request: tonic::Request<super::ListRulesRequest>,
@@ -4050,6 +4072,7 @@ pub mod admin_service_server {
             tonic::Response<super::CreateTokenResponse>,
             tonic::Status,
         >;
+        /// Withdraws a token.
         async fn delete_token(
             &self,
             request: tonic::Request<super::DeleteTokenRequest>,
@@ -4057,6 +4080,7 @@ pub mod admin_service_server {
             tonic::Response<super::DeleteTokenResponse>,
             tonic::Status,
         >;
+        /// Lists the tokens, sorted by name.
         async fn list_tokens(
             &self,
             request: tonic::Request<super::ListTokensRequest>,
@@ -4072,6 +4096,7 @@ pub mod admin_service_server {
             tonic::Response<super::CreateAccessKeyResponse>,
             tonic::Status,
         >;
+        /// Withdraws an access key.
         async fn delete_access_key(
             &self,
             request: tonic::Request<super::DeleteAccessKeyRequest>,
@@ -4079,6 +4104,7 @@ pub mod admin_service_server {
             tonic::Response<super::DeleteAccessKeyResponse>,
             tonic::Status,
         >;
+        /// Lists the access keys, sorted by name.
         async fn list_access_keys(
             &self,
             request: tonic::Request<super::ListAccessKeysRequest>,
@@ -4118,6 +4144,7 @@ pub mod admin_service_server {
             tonic::Response<super::AlterQuotaResponse>,
             tonic::Status,
         >;
+        /// Lists the quotas.
         async fn list_quotas(
             &self,
             request: tonic::Request<super::ListQuotasRequest>,
@@ -4141,6 +4168,7 @@ pub mod admin_service_server {
             tonic::Response<super::DeleteWebhookResponse>,
             tonic::Status,
         >;
+        /// Lists the webhooks.
         async fn list_webhooks(
             &self,
             request: tonic::Request<super::ListWebhooksRequest>,
@@ -9279,6 +9307,7 @@ pub mod queue_service_client {
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "PauseQueue"));
             self.inner.unary(req, path, codec).await
         }
+        /// Starts the delivery of messages again.
         pub async fn resume_queue(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeQueueRequest>,
@@ -9570,6 +9599,7 @@ pub mod queue_service_server {
             tonic::Response<super::PauseQueueResponse>,
             tonic::Status,
         >;
+        /// Starts the delivery of messages again.
         async fn resume_queue(
             &self,
             request: tonic::Request<super::ResumeQueueRequest>,
@@ -11092,6 +11122,7 @@ pub mod routing_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// Lists the virtual hosts.
         pub async fn list_virtual_hosts(
             &mut self,
             request: impl tonic::IntoRequest<super::ListVirtualHostsRequest>,
@@ -11166,6 +11197,7 @@ pub mod routing_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lists policies.
         pub async fn list_policies(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPoliciesRequest>,
@@ -11215,6 +11247,7 @@ pub mod routing_service_client {
                 .insert(GrpcMethod::new("highwater.v1.RoutingService", "SetPolicy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes an existing policy.
         pub async fn remove_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::RemovePolicyRequest>,
@@ -11236,6 +11269,7 @@ pub mod routing_service_client {
                 .insert(GrpcMethod::new("highwater.v1.RoutingService", "RemovePolicy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists exchanges.
         pub async fn list_exchanges(
             &mut self,
             request: impl tonic::IntoRequest<super::ListExchangesRequest>,
@@ -11357,6 +11391,7 @@ pub mod routing_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes an existing binding.
         pub async fn remove_binding(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveBindingRequest>,
@@ -11403,6 +11438,7 @@ pub mod routing_service_client {
                 .insert(GrpcMethod::new("highwater.v1.RoutingService", "LookupRoute"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the named queues of AMQP.
         pub async fn list_named_queues(
             &mut self,
             request: impl tonic::IntoRequest<super::ListNamedQueuesRequest>,
@@ -11600,6 +11636,7 @@ pub mod routing_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RoutingServiceServer.
     #[async_trait]
     pub trait RoutingService: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the virtual hosts.
         async fn list_virtual_hosts(
             &self,
             request: tonic::Request<super::ListVirtualHostsRequest>,
@@ -11617,6 +11654,7 @@ pub mod routing_service_server {
             &self,
             request: tonic::Request<super::RemoveVirtualHostRequest>,
         ) -> std::result::Result<tonic::Response<super::RoutingChange>, tonic::Status>;
+        /// Lists policies.
         async fn list_policies(
             &self,
             request: tonic::Request<super::ListPoliciesRequest>,
@@ -11632,10 +11670,12 @@ pub mod routing_service_server {
             tonic::Response<super::SetPolicyResponse>,
             tonic::Status,
         >;
+        /// Deletes an existing policy.
         async fn remove_policy(
             &self,
             request: tonic::Request<super::RemovePolicyRequest>,
         ) -> std::result::Result<tonic::Response<super::RoutingChange>, tonic::Status>;
+        /// Lists exchanges.
         async fn list_exchanges(
             &self,
             request: tonic::Request<super::ListExchangesRequest>,
@@ -11666,6 +11706,7 @@ pub mod routing_service_server {
             &self,
             request: tonic::Request<super::Binding>,
         ) -> std::result::Result<tonic::Response<super::RoutingChange>, tonic::Status>;
+        /// Deletes an existing binding.
         async fn remove_binding(
             &self,
             request: tonic::Request<super::RemoveBindingRequest>,
@@ -11678,6 +11719,7 @@ pub mod routing_service_server {
             tonic::Response<super::LookupRouteResponse>,
             tonic::Status,
         >;
+        /// Lists the named queues of AMQP.
         async fn list_named_queues(
             &self,
             request: tonic::Request<super::ListNamedQueuesRequest>,
@@ -14384,6 +14426,7 @@ pub mod mirror_service_client {
                 .insert(GrpcMethod::new("highwater.v1.MirrorService", "UpdateMirror"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes a mirror.
         pub async fn delete_mirror(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteMirrorRequest>,
@@ -14433,6 +14476,7 @@ pub mod mirror_service_client {
                 .insert(GrpcMethod::new("highwater.v1.MirrorService", "SteerMirror"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the mirrors.
         pub async fn list_mirrors(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMirrorsRequest>,
@@ -14509,6 +14553,7 @@ pub mod mirror_service_server {
             &self,
             request: tonic::Request<super::UpdateMirrorRequest>,
         ) -> std::result::Result<tonic::Response<super::MirrorPlan>, tonic::Status>;
+        /// Deletes a mirror.
         async fn delete_mirror(
             &self,
             request: tonic::Request<super::DeleteMirrorRequest>,
@@ -14524,6 +14569,7 @@ pub mod mirror_service_server {
             tonic::Response<super::SteerMirrorResponse>,
             tonic::Status,
         >;
+        /// Lists the mirrors.
         async fn list_mirrors(
             &self,
             request: tonic::Request<super::ListMirrorsRequest>,

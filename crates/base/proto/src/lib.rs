@@ -45,6 +45,14 @@ pub mod methods {
     include!("../generated/methods.rs");
 }
 
+// Two macros that hand a table to another macro. A row is
+//
+//     "PATH" name(Request) -> Answer = operation, "comment";
+//
+// `with_simple_calls` has the calls with one request and one answer that carry no batches. `with_usual_operations` has
+// those of them whose operation needs no code of its own in the service's `Client`.
+include!("../generated/tables.rs");
+
 /// A method of the API, with the types of its request and its answer.
 #[derive(Debug)]
 pub struct Method<Q, A> {

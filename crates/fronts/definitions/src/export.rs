@@ -19,7 +19,10 @@ pub(super) const OPERATOR_POLICY: &str = "operator_policy";
 pub(super) const VHOST_LIMITS: &str = "vhost-limits";
 
 /// Returns the definitions that the client may see, without the built-in exchanges and the exclusive queues.
-pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> Result<v1::ExportDefinitionsResponse> {
+pub(crate) async fn export(
+    client: &Client,
+    request: v1::ExportDefinitionsRequest,
+) -> Result<v1::ExportDefinitionsResponse> {
     let is_whole = request.vhost.is_none();
     let definitions = client.export_definitions(request).await?;
     let json = client.build_list(&|room| file_of(&definitions, is_whole, room)).await?;

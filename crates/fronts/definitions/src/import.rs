@@ -35,7 +35,10 @@ struct Reader<'a> {
 }
 
 /// Checks a file as a whole, and creates what is missing.
-pub async fn import(client: &Client, request: v1::ImportDefinitionsRequest) -> Result<v1::ImportDefinitionsResponse> {
+pub(crate) async fn import(
+    client: &Client,
+    request: v1::ImportDefinitionsRequest,
+) -> Result<v1::ImportDefinitionsResponse> {
     let logged = if request.validate_only { 0 } else { SKIPPED_LOGGED };
     let report = client.import_definitions(request, read).await?;
     // RabbitMQ's tools do not show the body of a successful answer.

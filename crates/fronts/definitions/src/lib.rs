@@ -6,12 +6,13 @@ mod export;
 mod fields;
 mod import;
 mod message;
+mod operations;
 mod skipped;
 mod users;
 
-pub use self::export::{binding_json, exchange_json, export, limits_json, parsed, policy_json, queue_json, vhost_json};
+pub use self::export::{binding_json, exchange_json, limits_json, parsed, policy_json, queue_json, vhost_json};
 pub use self::fields::Fields;
-pub use self::import::import;
 pub use self::message::{Get, message_json};
+pub use self::operations::Definitions;
 pub use self::skipped::{SkippedDefinitions, Unsupported};
 pub use self::users::no_limit;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_definitions::Definitions as _;
 use highwater_proto::internal::SQS_STORE;
 use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, USER_METADATA_KEY, methods, v1};
 use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
@@ -96,135 +97,33 @@ fn decode<Q: prost::Message + Default>(bytes: Bytes) -> Result<Q> {
     Q::decode(bytes).map_err(|error| ApiError::invalid(format!("invalid request: {error}")))
 }
 
-/// Lists the calls with one request and one answer that carry no batches, with the operation that answers each.
+/// Makes the [`Call`] that an operation of the service answers.
+macro_rules! answered_by {
+    ($operation:ident) => {
+        |client, bytes| {
+            let answer = client.$operation(decode(bytes)?);
+            Ok(Box::pin(async { Ok(encode(answer.await?.into())) }))
+        }
+    };
+}
+
 macro_rules! calls {
-    ($($path:literal => $operation:path,)+) => {
+    ($($path:literal $name:ident($Request:ident) -> $Answer:ident = $operation:ident, $comment:literal;)+) => {
         fn call_of(path: &str) -> Option<Call> {
             Some(match path {
                 "/highwater.v1.ReadService/Read" => |client, bytes| {
                     let answer = client.read(decode(bytes)?);
                     Ok(Box::pin(async { answer.await.map(encode_read) }))
                 },
-                $($path => |client, bytes| {
-                    let answer = $operation(client, decode(bytes)?);
-                    Ok(Box::pin(async { Ok(encode(answer.await?.into())) }))
-                },)+
+                "/highwater.internal.v1.Sqs/Receive" => answered_by!(call_sqs_leader),
+                $($path => answered_by!($operation),)+
                 _ => return None,
             })
         }
     };
 }
 
-calls! {
-    "/highwater.v1.ProduceService/InitProducer" => Client::init_producer,
-    "/highwater.v1.TransactionService/InitTransactions" => Client::init_transactional_producer,
-    "/highwater.v1.TransactionService/AddPartitionsToTransaction" => Client::add_transaction_partitions,
-    "/highwater.v1.TransactionService/AddOffsetsToTransaction" => Client::add_transaction_offsets,
-    "/highwater.v1.TransactionService/EndTransaction" => Client::finish_transaction,
-    "/highwater.internal.v1.Sqs/Receive" => Client::call_sqs_leader,
-    "/highwater.v1.ReadService/LookupOffsets" => Client::lookup_offsets,
-    "/highwater.v1.GroupService/CommitOffsets" => Client::commit_offsets,
-    "/highwater.v1.GroupService/ListGroups" => Client::list_groups,
-    "/highwater.v1.GroupService/DescribeGroup" => Client::describe_group,
-    "/highwater.v1.GroupService/SeekGroup" => Client::seek_group,
-    "/highwater.v1.GroupService/DeleteGroup" => Client::delete_group,
-    "/highwater.v1.GroupService/DeleteOffsets" => Client::delete_offsets,
-    "/highwater.v1.GroupService/FenceMember" => Client::fence_member,
-    "/highwater.v1.QueueService/Receive" => Client::receive_messages,
-    "/highwater.v1.QueueService/Settle" => Client::settle_messages,
-    "/highwater.v1.QueueService/SetQueue" => Client::set_queue,
-    "/highwater.v1.QueueService/DeleteQueue" => Client::delete_queue,
-    "/highwater.v1.QueueService/ListQueues" => Client::list_queues,
-    "/highwater.v1.QueueService/DescribeQueue" => Client::describe_queue,
-    "/highwater.v1.QueueService/PeekQueue" => Client::peek_queue,
-    "/highwater.v1.QueueService/PauseQueue" => Client::pause_queue,
-    "/highwater.v1.QueueService/ResumeQueue" => Client::resume_queue,
-    "/highwater.v1.QueueService/PurgeQueue" => Client::purge_queue,
-    "/highwater.v1.QueueService/Reschedule" => Client::reschedule_message,
-    "/highwater.v1.QueueService/Cancel" => Client::cancel_message,
-    "/highwater.v1.QueueService/ListDead" => Client::list_dead,
-    "/highwater.v1.QueueService/Redrive" => Client::redrive,
-    "/highwater.v1.QueueService/DropDead" => Client::drop_dead,
-    "/highwater.v1.QueueService/Locate" => Client::locate_messages,
-    "/highwater.v1.QueueService/DescribeMessage" => Client::describe_message,
-    "/highwater.v1.AdminService/CreateTopic" => Client::create_topic,
-    "/highwater.v1.AdminService/DeleteTopic" => Client::delete_topic,
-    "/highwater.v1.AdminService/RestoreTopic" => Client::restore_topic,
-    "/highwater.v1.AdminService/ListDeletedTopics" => Client::list_deleted_topics,
-    "/highwater.v1.AdminService/AlterTopic" => Client::alter_topic,
-    "/highwater.v1.AdminService/ListTopics" => Client::list_topics,
-    "/highwater.v1.AdminService/DescribeTopic" => Client::describe_topic,
-    "/highwater.v1.AdminService/DescribeCluster" => Client::describe_cluster,
-    "/highwater.v1.AdminService/NodeUsage" => Client::node_usage,
-    "/highwater.v1.AdminService/ClusterHealth" => Client::cluster_health,
-    "/highwater.v1.AdminService/SetNodeState" => Client::set_node_state,
-    "/highwater.v1.AdminService/ReplaceNode" => Client::replace_node,
-    "/highwater.v1.AdminService/RemoveNode" => Client::remove_node,
-    "/highwater.v1.AdminService/Balance" => Client::balance,
-    "/highwater.v1.AdminService/TransferLeader" => Client::transfer_leader,
-    "/highwater.v1.AdminService/MoveReplicas" => Client::move_replicas,
-    "/highwater.v1.AdminService/CancelMove" => Client::cancel_move,
-    "/highwater.v1.AdminService/CreateUser" => Client::create_user,
-    "/highwater.v1.AdminService/SetPassword" => Client::set_password,
-    "/highwater.v1.AdminService/SetRoles" => Client::set_roles,
-    "/highwater.v1.AdminService/DeleteUser" => Client::delete_user,
-    "/highwater.v1.AdminService/ListUsers" => Client::list_users,
-    "/highwater.v1.AdminService/AddRules" => Client::add_rules,
-    "/highwater.v1.AdminService/RemoveRules" => Client::remove_rules,
-    "/highwater.v1.AdminService/ListRules" => Client::list_rules,
-    "/highwater.v1.AdminService/CreateToken" => Client::create_token,
-    "/highwater.v1.AdminService/DeleteToken" => Client::delete_token,
-    "/highwater.v1.AdminService/ListTokens" => Client::list_tokens,
-    "/highwater.v1.AdminService/CreateAccessKey" => Client::create_access_key,
-    "/highwater.v1.AdminService/DeleteAccessKey" => Client::delete_access_key,
-    "/highwater.v1.AdminService/ListAccessKeys" => Client::list_access_keys,
-    "/highwater.v1.AdminService/ListTransactions" => Client::list_transactions,
-    "/highwater.v1.AdminService/DescribeTransaction" => Client::describe_transaction,
-    "/highwater.v1.AdminService/AbortTransaction" => Client::abort_transaction,
-    "/highwater.v1.AdminService/AlterQuota" => Client::alter_quota,
-    "/highwater.v1.AdminService/ListQuotas" => Client::list_quotas,
-    "/highwater.v1.AdminService/SetWebhook" => Client::set_webhook,
-    "/highwater.v1.AdminService/DeleteWebhook" => Client::delete_webhook,
-    "/highwater.v1.AdminService/ListWebhooks" => Client::list_webhooks,
-    "/highwater.v1.AdminService/DescribeWebhook" => Client::describe_webhook,
-    "/highwater.v1.AdminService/ListWebhookCalls" => Client::list_webhook_calls,
-    "/highwater.v1.AdminService/TestWebhook" => Client::test_webhook,
-    "/highwater.v1.AdminService/RotateWebhookSecret" => Client::rotate_webhook_secret,
-    "/highwater.v1.RoutingService/ListVirtualHosts" => Client::list_virtual_hosts,
-    "/highwater.v1.RoutingService/DeclareVirtualHost" => Client::declare_virtual_host,
-    "/highwater.v1.RoutingService/RemoveVirtualHost" => Client::remove_virtual_host,
-    "/highwater.v1.RoutingService/ListPolicies" => Client::list_policies,
-    "/highwater.v1.RoutingService/SetPolicy" => Client::set_policy,
-    "/highwater.v1.RoutingService/RemovePolicy" => Client::remove_policy,
-    "/highwater.v1.RoutingService/ListExchanges" => Client::list_exchanges,
-    "/highwater.v1.RoutingService/DeclareExchange" => Client::declare_exchange,
-    "/highwater.v1.RoutingService/RemoveExchange" => Client::remove_exchange,
-    "/highwater.v1.RoutingService/ListBindings" => Client::list_bindings,
-    "/highwater.v1.RoutingService/DeclareBinding" => Client::declare_binding,
-    "/highwater.v1.RoutingService/RemoveBinding" => Client::remove_binding,
-    "/highwater.v1.RoutingService/LookupRoute" => Client::lookup_route,
-    "/highwater.v1.RoutingService/ListNamedQueues" => Client::list_named_queues,
-    "/highwater.v1.RoutingService/ListConnections" => Client::list_connections,
-    "/highwater.v1.RoutingService/ExportDefinitions" => highwater_definitions::export,
-    "/highwater.v1.RoutingService/ImportDefinitions" => highwater_definitions::import,
-    "/highwater.v1.RoutingService/DeclareNamedQueue" => Client::declare_named_queue,
-    "/highwater.v1.RoutingService/RemoveNamedQueue" => Client::remove_named_queue,
-    "/highwater.v1.RoutingService/PublishToExchange" => Client::publish_to_exchange,
-    "/highwater.v1.OperatorService/LookupQueue" => Client::lookup_queue,
-    "/highwater.v1.OperatorService/DescribeQueueSetup" => Client::describe_queue_setup,
-    "/highwater.v1.OperatorService/SetQueueHistory" => Client::set_queue_history,
-    "/highwater.v1.OperatorService/Replay" => Client::replay,
-    "/highwater.v1.OperatorService/LocateAnywhere" => Client::locate_anywhere,
-    "/highwater.v1.OperatorService/ListQueueConditions" => Client::list_queue_conditions,
-    "/highwater.v1.OperatorService/ListClients" => Client::list_clients,
-    "/highwater.v1.OperatorService/CloseClient" => Client::close_client,
-    "/highwater.v1.MirrorService/CreateMirror" => Client::create_mirror,
-    "/highwater.v1.MirrorService/UpdateMirror" => Client::update_mirror,
-    "/highwater.v1.MirrorService/DeleteMirror" => Client::delete_mirror,
-    "/highwater.v1.MirrorService/SteerMirror" => Client::steer_mirror,
-    "/highwater.v1.MirrorService/ListMirrors" => Client::list_mirrors,
-    "/highwater.v1.MirrorService/ReadMirrorComparison" => Client::read_mirror_comparison,
-}
+highwater_proto::with_simple_calls!(calls);
 
 pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {
     plain_records::check(&message.bytes)?;

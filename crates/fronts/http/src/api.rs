@@ -1,6 +1,7 @@
 //! The HTTP API under `/v1`. One list gives both the routes and their specification.
 #![allow(unused_qualifications, reason = "in the code that utoipa generates")]
 
+mod calls;
 mod clock;
 mod connections;
 mod dead;
@@ -71,6 +72,8 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(webhooks::list_webhook_calls))
         .routes(routes!(webhooks::test_webhook))
         .routes(routes!(webhooks::rotate_webhook_secret))
+        .routes(routes!(calls::list_calls))
+        .routes(routes!(calls::make_call))
         .routes(routes!(clock::advance_clock))
         .routes(routes!(specification))
 }

@@ -40,10 +40,21 @@ pub async fn with_messages(client: &Client, body: Body) -> Result<(Bytes, BytePe
 
 /// Reads any other body.
 pub async fn small(client: &Client, body: Body) -> Result<Bytes> {
-    let reading = Reading::new(body, CONTROL_BYTES_MAX, client.context.resources.client_timeout)?;
-    let (bytes, _permit) = reading.within(&client.budget(Budget::HttpRequests)).await?;
+    let (bytes, _permit) = read_small(client, body).await?;
     client.admit_body(&bytes).await?;
     Ok(bytes)
+}
+
+/// Reads a small body, each byte of which may take `growth` bytes once it is decoded.
+pub async fn small_with_growth(client: &Client, body: Body, growth: usize) -> Result<Bytes> {
+    let (bytes, _permit) = read_small(client, body).await?;
+    client.keep_decoded(bytes.len() * growth).await?;
+    Ok(bytes)
+}
+
+async fn read_small(client: &Client, body: Body) -> Result<(Bytes, BytePermit)> {
+    let reading = Reading::new(body, CONTROL_BYTES_MAX, client.context.resources.client_timeout)?;
+    reading.within(&client.budget(Budget::HttpRequests)).await
 }
 
 /// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.

@@ -59,6 +59,11 @@ impl Client {
         const FORM_GROWTH: usize = 64;
         let bytes =
             if body.starts_with(b"{") { body.len() + Shape::of(body).tree_bytes } else { body.len() * FORM_GROWTH };
+        self.keep_decoded(bytes).await
+    }
+
+    /// Waits for this much memory for the decoded body, and keeps it until the request is answered.
+    pub(crate) async fn keep_decoded(&self, bytes: usize) -> Result<()> {
         if let Some(permit) = self.admit_decoded(bytes).await? {
             self.decoded_body.get_or_init(|| permit);
         }

@@ -72,7 +72,8 @@ const FOR_EVERYBODY: [&str; 34] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 23] = [
+const NO_OPERATIONS: [&str; 24] = [
+    "aside",
     "admit_answer",
     "admit_decoded",
     "in_turn",

@@ -12,13 +12,21 @@ use crate::config::config;
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The operations for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 7] =
-    ["find_queue", "find_message", "list_connections", "list_topics", "list_queues", "list_groups", "specification"];
+const FOR_EVERYBODY: [&str; 8] = [
+    "find_queue",
+    "find_message",
+    "list_calls",
+    "list_connections",
+    "list_topics",
+    "list_queues",
+    "list_groups",
+    "specification",
+];
 
 /// Returns a body that gets as far as the check of permissions.
 fn body_of(operation: &str) -> Value {
     match operation {
-        "create_topic" => json!({"name": TOPIC}),
+        "create_topic" | "make_call" => json!({"name": TOPIC}),
         "publish_batch" => json!({"messages": [{}]}),
         "settle" => json!({"ack": ["AA.dw"]}),
         "commit_offsets" => json!({"topic": TOPIC, "partition": 0, "offset": 0}),
@@ -45,6 +53,7 @@ async fn every_operation_needs_a_permission_unless_it_is_for_everybody() {
             ("{offset}", "0"),
             ("{name}", "n"),
             ("{id}", "1-0"),
+            ("{call}", "DescribeTopic"),
         ];
         let path = names.iter().fold(path.clone(), |path, (name, value)| path.replace(name, value));
         for (method, operation) in operations.as_object().unwrap() {

@@ -1,7 +1,7 @@
 //! Virtual hosts, and their definitions.
 
 use axum::response::Response;
-use highwater_definitions::{SkippedDefinitions, vhost_json};
+use highwater_definitions::{Definitions as _, SkippedDefinitions, vhost_json};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use highwater_web::problem::{Problem, Result};
@@ -49,7 +49,7 @@ pub(super) async fn delete(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn export(request: &Request, vhost: Option<String>) -> Result<Response> {
-    Ok(reply_text(highwater_definitions::export(&request.client, v1::ExportDefinitionsRequest { vhost }).await?.json))
+    Ok(reply_text(request.client.export_file(v1::ExportDefinitionsRequest { vhost }).await?.json))
 }
 
 pub(super) async fn import(request: &Request, vhost: Option<String>) -> Result<Response> {
@@ -58,7 +58,7 @@ pub(super) async fn import(request: &Request, vhost: Option<String>) -> Result<R
     }
     let import =
         v1::ImportDefinitionsRequest { json: request.body.clone(), vhost, validate_only: request.flag("dry_run")? };
-    Ok(done_except(false, &highwater_definitions::import(&request.client, import).await?.skipped))
+    Ok(done_except(false, &request.client.import_file(import).await?.skipped))
 }
 
 /// Answers a change. RabbitMQ's 204 has no room for what was left out, so that takes a 200.

@@ -12,7 +12,406 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file highwater/v1/admin.proto.
  */
 export const file_highwater_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChhoaWdod2F0ZXIvdjEvYWRtaW4ucHJvdG8SDGhpZ2h3YXRlci52MSLMAQoSQ3JlYXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEgoKcGFydGl0aW9ucxgCIAEoDRIQCghyZXBsaWNhcxgDIAEoDRI8CgZjb25maWcYBCADKAsyLC5oaWdod2F0ZXIudjEuQ3JlYXRlVG9waWNSZXF1ZXN0LkNvbmZpZ0VudHJ5EhUKDXZhbGlkYXRlX29ubHkYBSABKAgaLQoLQ29uZmlnRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI5ChNDcmVhdGVUb3BpY1Jlc3BvbnNlEiIKBXRvcGljGAEgASgLMhMuaGlnaHdhdGVyLnYxLlRvcGljIiQKFERlc2NyaWJlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkiZgoVRGVzY3JpYmVUb3BpY1Jlc3BvbnNlEiIKBXRvcGljGAEgASgLMhMuaGlnaHdhdGVyLnYxLlRvcGljEikKBmNvbmZpZxgCIAMoCzIZLmhpZ2h3YXRlci52MS5Db25maWdWYWx1ZSJwCgVUb3BpYxIMCgRuYW1lGAEgASgJEgoKAmlkGAIgASgJEhAKCHJlcGxpY2FzGAMgASgNEisKCnBhcnRpdGlvbnMYBCADKAsyFy5oaWdod2F0ZXIudjEuUGFydGl0aW9uEg4KBnN0cmVhbRgFIAEoCSKrBAoJUGFydGl0aW9uEhEKCXBhcnRpdGlvbhgBIAEoDRITCgZsZWFkZXIYAiABKARIAIgBARIUCgxsZWFkZXJfZXBvY2gYAyABKAUSEAoIcmVwbGljYXMYBCADKAQSFgoJbG9nX3N0YXJ0GAUgASgDSAGIAQESGwoOaGlnaF93YXRlcm1hcmsYBiABKANIAogBARIXCgpzaXplX2J5dGVzGAcgASgESAOIAQESMwoOcmVwbGljYV9zdGF0dXMYCCADKAsyGy5oaWdod2F0ZXIudjEuUmVwbGljYVN0YXR1cxIdChBwcmVmZXJyZWRfbGVhZGVyGAkgASgESASIAQESDgoGdGFyZ2V0GAogAygEEh8KBGdhcHMYCyADKAsyES5oaWdod2F0ZXIudjEuR2FwEhQKB3JlY29yZHMYDCABKARIBYgBARI3ChBvcGVuX3RyYW5zYWN0aW9uGA0gASgLMh0uaGlnaHdhdGVyLnYxLk9wZW5UcmFuc2FjdGlvbhIoCgZyZW1vdGUYDiABKAsyGC5oaWdod2F0ZXIudjEuUmVtb3RlUGFydBIXCgpkaXNrX2J5dGVzGA8gASgESAaIAQFCCQoHX2xlYWRlckIMCgpfbG9nX3N0YXJ0QhEKD19oaWdoX3dhdGVybWFya0INCgtfc2l6ZV9ieXRlc0ITChFfcHJlZmVycmVkX2xlYWRlckIKCghfcmVjb3Jkc0INCgtfZGlza19ieXRlcyJkCgpSZW1vdGVQYXJ0EhQKDHVwbG9hZGVkX2VuZBgBIAEoAxITCgtsb2NhbF9zdGFydBgCIAEoAxISCgpzaXplX2J5dGVzGAMgASgEEhcKD3dhaXRpbmdfcmVjb3JkcxgEIAEoBCJSCg9PcGVuVHJhbnNhY3Rpb24SGAoQdHJhbnNhY3Rpb25hbF9pZBgBIAEoCRIUCgxmaXJzdF9vZmZzZXQYAiABKAMSDwoHb3Blbl9tcxgDIAEoBCIxCgNHYXASFAoMbWlzc2luZ19mcm9tGAEgASgDEhQKDGNvbnRpbnVlc19hdBgCIAEoAyK2AgoNUmVwbGljYVN0YXR1cxIMCgRub2RlGAEgASgEEicKBHJvbGUYAiABKA4yGS5oaWdod2F0ZXIudjEuUmVwbGljYVJvbGUSFQoIaXNfdm90ZXIYAyABKAhIAIgBARIUCgdpbl9zeW5jGAQgASgISAGIAQESGAoLbGFnX2VudHJpZXMYBSABKARIAogBARIYCgtsYWdfcmVjb3JkcxgGIAEoBEgDiAEBEhcKCnNpemVfYnl0ZXMYByABKARIBIgBARIaCg1pc19yZWNvdmVyaW5nGAggASgISAWIAQFCCwoJX2lzX3ZvdGVyQgoKCF9pbl9zeW5jQg4KDF9sYWdfZW50cmllc0IOCgxfbGFnX3JlY29yZHNCDQoLX3NpemVfYnl0ZXNCEAoOX2lzX3JlY292ZXJpbmciUwoLQ29uZmlnVmFsdWUSDAoEbmFtZRgBIAEoCRINCgV2YWx1ZRgCIAEoCRISCgppc19kZWZhdWx0GAMgASgIEhMKC2Rlc2NyaXB0aW9uGAQgASgJKnkKC1JlcGxpY2FSb2xlEhwKGFJFUExJQ0FfUk9MRV9VTlNQRUNJRklFRBAAEhcKE1JFUExJQ0FfUk9MRV9MRUFERVIQARIZChVSRVBMSUNBX1JPTEVfRk9MTE9XRVIQAhIYChRSRVBMSUNBX1JPTEVfTEVBUk5FUhADMrwBCgxBZG1pblNlcnZpY2USUgoLQ3JlYXRlVG9waWMSIC5oaWdod2F0ZXIudjEuQ3JlYXRlVG9waWNSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLkNyZWF0ZVRvcGljUmVzcG9uc2USWAoNRGVzY3JpYmVUb3BpYxIiLmhpZ2h3YXRlci52MS5EZXNjcmliZVRvcGljUmVxdWVzdBojLmhpZ2h3YXRlci52MS5EZXNjcmliZVRvcGljUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("ChhoaWdod2F0ZXIvdjEvYWRtaW4ucHJvdG8SDGhpZ2h3YXRlci52MSKwAQoKQWNjZXNzUnVsZRIMCgR1c2VyGAEgASgJEiwKCHJlc291cmNlGAIgASgOMhouaGlnaHdhdGVyLnYxLlJlc291cmNlS2luZBIMCgRuYW1lGAMgASgJEg4KBnByZWZpeBgEIAEoCBIqCglvcGVyYXRpb24YBSABKA4yFy5oaWdod2F0ZXIudjEuT3BlcmF0aW9uEgwKBGhvc3QYBiABKAkSDgoGZGVuaWVkGAcgASgIIjoKD0FkZFJ1bGVzUmVxdWVzdBInCgVydWxlcxgBIAMoCzIYLmhpZ2h3YXRlci52MS5BY2Nlc3NSdWxlIhIKEEFkZFJ1bGVzUmVzcG9uc2UiPQoSUmVtb3ZlUnVsZXNSZXF1ZXN0EicKBXJ1bGVzGAEgAygLMhguaGlnaHdhdGVyLnYxLkFjY2Vzc1J1bGUiFQoTUmVtb3ZlUnVsZXNSZXNwb25zZSISChBMaXN0UnVsZXNSZXF1ZXN0InIKEUxpc3RSdWxlc1Jlc3BvbnNlEicKBXJ1bGVzGAEgAygLMhguaGlnaHdhdGVyLnYxLkFjY2Vzc1J1bGUSNAoLcGVybWlzc2lvbnMYAiADKAsyHy5oaWdod2F0ZXIudjEuUGVybWlzc2lvblBhdHRlcm4ieAoRUGVybWlzc2lvblBhdHRlcm4SDAoEdXNlchgBIAEoCRINCgV2aG9zdBgCIAEoCRIVCghleGNoYW5nZRgDIAEoCUgAiAEBEhEKCW9wZXJhdGlvbhgEIAEoCRIPCgdwYXR0ZXJuGAUgASgJQgsKCV9leGNoYW5nZSJCChFDcmVhdGVVc2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJEg0KBWFkbWluGAMgASgIIhQKEkNyZWF0ZVVzZXJSZXNwb25zZSI0ChJTZXRQYXNzd29yZFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSIVChNTZXRQYXNzd29yZFJlc3BvbnNlIi4KD1NldFJvbGVzUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBXJvbGVzGAIgAygJIhIKEFNldFJvbGVzUmVzcG9uc2UiIQoRRGVsZXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCSIUChJEZWxldGVVc2VyUmVzcG9uc2UiEgoQTGlzdFVzZXJzUmVxdWVzdCI2ChFMaXN0VXNlcnNSZXNwb25zZRIhCgV1c2VycxgBIAMoCzISLmhpZ2h3YXRlci52MS5Vc2VyIjIKBFVzZXISDAoEbmFtZRgBIAEoCRINCgVhZG1pbhgCIAEoCBINCgVyb2xlcxgDIAMoCSLMAQoSQ3JlYXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEgoKcGFydGl0aW9ucxgCIAEoDRIQCghyZXBsaWNhcxgDIAEoDRI8CgZjb25maWcYBCADKAsyLC5oaWdod2F0ZXIudjEuQ3JlYXRlVG9waWNSZXF1ZXN0LkNvbmZpZ0VudHJ5EhUKDXZhbGlkYXRlX29ubHkYBSABKAgaLQoLQ29uZmlnRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI5ChNDcmVhdGVUb3BpY1Jlc3BvbnNlEiIKBXRvcGljGAEgASgLMhMuaGlnaHdhdGVyLnYxLlRvcGljIiIKEkRlbGV0ZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJIhUKE0RlbGV0ZVRvcGljUmVzcG9uc2UidQoTUmVzdG9yZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KAmlkGAIgASgJSACIAQESFQoIbmV3X25hbWUYAyABKAlIAYgBARIUCgxza2lwX2RhbWFnZWQYBCABKAhCBQoDX2lkQgsKCV9uZXdfbmFtZSJdChRSZXN0b3JlVG9waWNSZXNwb25zZRIQCghyZXBsaWNhcxgBIAEoDRIzCgpwYXJ0aXRpb25zGAIgAygLMh8uaGlnaHdhdGVyLnYxLlJlc3RvcmVkUGFydGl0aW9uIo8BChFSZXN0b3JlZFBhcnRpdGlvbhINCgVzdGFydBgBIAEoAxILCgNlbmQYAiABKAMSFgoJbmV3ZXN0X21zGAMgASgDSACIAQESFAoMY29udGludWVzX2F0GAQgASgDEiIKB21pc3NpbmcYBSADKAsyES5oaWdod2F0ZXIudjEuR2FwQgwKCl9uZXdlc3RfbXMiGgoYTGlzdERlbGV0ZWRUb3BpY3NSZXF1ZXN0IkcKGUxpc3REZWxldGVkVG9waWNzUmVzcG9uc2USKgoGdG9waWNzGAEgAygLMhouaGlnaHdhdGVyLnYxLkRlbGV0ZWRUb3BpYyJqCgxEZWxldGVkVG9waWMSDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoCRISCgpwYXJ0aXRpb25zGAMgASgNEhUKDWRlbGV0ZWRfYXRfbXMYBCABKAMSFQoNa2VwdF91bnRpbF9tcxgFIAEoAyLfAQoRQWx0ZXJUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRI1CgNzZXQYAiADKAsyKC5oaWdod2F0ZXIudjEuQWx0ZXJUb3BpY1JlcXVlc3QuU2V0RW50cnkSDQoFdW5zZXQYAyADKAkSFwoKcGFydGl0aW9ucxgEIAEoDUgAiAEBEhUKCHJlcGxpY2FzGAUgASgNSAGIAQEaKgoIU2V0RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUINCgtfcGFydGl0aW9uc0ILCglfcmVwbGljYXMiOAoSQWx0ZXJUb3BpY1Jlc3BvbnNlEiIKBXRvcGljGAEgASgLMhMuaGlnaHdhdGVyLnYxLlRvcGljIhMKEUxpc3RUb3BpY3NSZXF1ZXN0IjkKEkxpc3RUb3BpY3NSZXNwb25zZRIjCgZ0b3BpY3MYASADKAsyEy5oaWdod2F0ZXIudjEuVG9waWMiJAoURGVzY3JpYmVUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCSJmChVEZXNjcmliZVRvcGljUmVzcG9uc2USIgoFdG9waWMYASABKAsyEy5oaWdod2F0ZXIudjEuVG9waWMSKQoGY29uZmlnGAIgAygLMhkuaGlnaHdhdGVyLnYxLkNvbmZpZ1ZhbHVlInAKBVRvcGljEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKAkSEAoIcmVwbGljYXMYAyABKA0SKwoKcGFydGl0aW9ucxgEIAMoCzIXLmhpZ2h3YXRlci52MS5QYXJ0aXRpb24SDgoGc3RyZWFtGAUgASgJIqsECglQYXJ0aXRpb24SEQoJcGFydGl0aW9uGAEgASgNEhMKBmxlYWRlchgCIAEoBEgAiAEBEhQKDGxlYWRlcl9lcG9jaBgDIAEoBRIQCghyZXBsaWNhcxgEIAMoBBIWCglsb2dfc3RhcnQYBSABKANIAYgBARIbCg5oaWdoX3dhdGVybWFyaxgGIAEoA0gCiAEBEhcKCnNpemVfYnl0ZXMYByABKARIA4gBARIzCg5yZXBsaWNhX3N0YXR1cxgIIAMoCzIbLmhpZ2h3YXRlci52MS5SZXBsaWNhU3RhdHVzEh0KEHByZWZlcnJlZF9sZWFkZXIYCSABKARIBIgBARIOCgZ0YXJnZXQYCiADKAQSHwoEZ2FwcxgLIAMoCzIRLmhpZ2h3YXRlci52MS5HYXASFAoHcmVjb3JkcxgMIAEoBEgFiAEBEjcKEG9wZW5fdHJhbnNhY3Rpb24YDSABKAsyHS5oaWdod2F0ZXIudjEuT3BlblRyYW5zYWN0aW9uEigKBnJlbW90ZRgOIAEoCzIYLmhpZ2h3YXRlci52MS5SZW1vdGVQYXJ0EhcKCmRpc2tfYnl0ZXMYDyABKARIBogBAUIJCgdfbGVhZGVyQgwKCl9sb2dfc3RhcnRCEQoPX2hpZ2hfd2F0ZXJtYXJrQg0KC19zaXplX2J5dGVzQhMKEV9wcmVmZXJyZWRfbGVhZGVyQgoKCF9yZWNvcmRzQg0KC19kaXNrX2J5dGVzImQKClJlbW90ZVBhcnQSFAoMdXBsb2FkZWRfZW5kGAEgASgDEhMKC2xvY2FsX3N0YXJ0GAIgASgDEhIKCnNpemVfYnl0ZXMYAyABKAQSFwoPd2FpdGluZ19yZWNvcmRzGAQgASgEIlIKD09wZW5UcmFuc2FjdGlvbhIYChB0cmFuc2FjdGlvbmFsX2lkGAEgASgJEhQKDGZpcnN0X29mZnNldBgCIAEoAxIPCgdvcGVuX21zGAMgASgEIjEKA0dhcBIUCgxtaXNzaW5nX2Zyb20YASABKAMSFAoMY29udGludWVzX2F0GAIgASgDIrYCCg1SZXBsaWNhU3RhdHVzEgwKBG5vZGUYASABKAQSJwoEcm9sZRgCIAEoDjIZLmhpZ2h3YXRlci52MS5SZXBsaWNhUm9sZRIVCghpc192b3RlchgDIAEoCEgAiAEBEhQKB2luX3N5bmMYBCABKAhIAYgBARIYCgtsYWdfZW50cmllcxgFIAEoBEgCiAEBEhgKC2xhZ19yZWNvcmRzGAYgASgESAOIAQESFwoKc2l6ZV9ieXRlcxgHIAEoBEgEiAEBEhoKDWlzX3JlY292ZXJpbmcYCCABKAhIBYgBAUILCglfaXNfdm90ZXJCCgoIX2luX3N5bmNCDgoMX2xhZ19lbnRyaWVzQg4KDF9sYWdfcmVjb3Jkc0INCgtfc2l6ZV9ieXRlc0IQCg5faXNfcmVjb3ZlcmluZyJTCgtDb25maWdWYWx1ZRIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgJEhIKCmlzX2RlZmF1bHQYAyABKAgSEwoLZGVzY3JpcHRpb24YBCABKAkiGAoWRGVzY3JpYmVDbHVzdGVyUmVxdWVzdCK3AQoXRGVzY3JpYmVDbHVzdGVyUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIhCgVub2RlcxgCIAMoCzISLmhpZ2h3YXRlci52MS5Ob2RlEhcKCmNvbnRyb2xsZXIYAyABKARIAIgBARIPCgd2ZXJzaW9uGAQgASgJEhoKDWZlYXR1cmVfbGV2ZWwYBSABKA1IAYgBAUINCgtfY29udHJvbGxlckIQCg5fZmVhdHVyZV9sZXZlbCKtAwoETm9kZRIKCgJpZBgBIAEoBBIPCgdhZGRyZXNzGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIMCgRyYWNrGAQgASgJEiYKBXN0YXRlGAUgASgOMhcuaGlnaHdhdGVyLnYxLk5vZGVTdGF0ZRIRCglpc19mZW5jZWQYBiABKAgSEAoIcmVwbGljYXMYByABKA0SGQoRcHJlZmVycmVkX2xlYWRlcnMYCCABKA0SFAoHdmVyc2lvbhgJIAEoCUgAiAEBEhwKD2RhdGFfZnJlZV9ieXRlcxgKIAEoBEgBiAEBEhQKB2xlYWRlcnMYCyABKA1IAogBARIVCghoZWFyZF9tcxgMIAEoBEgDiAEBEh4KEWlzX21ldGFkYXRhX3ZvdGVyGA0gASgISASIAQESGgoNZmVhdHVyZV9sZXZlbBgOIAEoDUgFiAEBQgoKCF92ZXJzaW9uQhIKEF9kYXRhX2ZyZWVfYnl0ZXNCCgoIX2xlYWRlcnNCCwoJX2hlYXJkX21zQhQKEl9pc19tZXRhZGF0YV92b3RlckIQCg5fZmVhdHVyZV9sZXZlbCJCChRDbHVzdGVySGVhbHRoUmVxdWVzdBIZCgx3aXRob3V0X25vZGUYASABKARIAIgBAUIPCg1fd2l0aG91dF9ub2RlImcKFUNsdXN0ZXJIZWFsdGhSZXNwb25zZRInCghwcm9ibGVtcxgBIAMoCzIVLmhpZ2h3YXRlci52MS5Qcm9ibGVtEiUKB25vdGljZXMYAiADKAsyFC5oaWdod2F0ZXIudjEuTm90aWNlIiYKBk5vdGljZRIMCgR0ZXh0GAEgASgJEg4KBmFkdmljZRgCIAEoCSJRCgdQcm9ibGVtEigKCHNldmVyaXR5GAEgASgOMhYuaGlnaHdhdGVyLnYxLlNldmVyaXR5EgwKBHRleHQYAiABKAkSDgoGYWR2aWNlGAMgASgJIksKE1NldE5vZGVTdGF0ZVJlcXVlc3QSDAoEbm9kZRgBIAEoBBImCgVzdGF0ZRgCIAEoDjIXLmhpZ2h3YXRlci52MS5Ob2RlU3RhdGUiFgoUU2V0Tm9kZVN0YXRlUmVzcG9uc2UiLgoSUmVwbGFjZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAQSCgoCYnkYAiABKAQiFQoTUmVwbGFjZU5vZGVSZXNwb25zZSIhChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgEIhQKElJlbW92ZU5vZGVSZXNwb25zZSInCg5CYWxhbmNlUmVxdWVzdBIVCg12YWxpZGF0ZV9vbmx5GAEgASgIIjsKD0JhbGFuY2VSZXNwb25zZRIoCgVtb3ZlcxgBIAMoCzIZLmhpZ2h3YXRlci52MS5QbGFubmVkTW92ZSJJCgtQbGFubmVkTW92ZRINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SDAoEZnJvbRgDIAMoBBIKCgJ0bxgEIAMoBCJFChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEgoKAnRvGAMgASgEIhgKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2UiSQoTTW92ZVJlcGxpY2FzUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SEAoIcmVwbGljYXMYAyADKAQiFgoUTW92ZVJlcGxpY2FzUmVzcG9uc2UiNQoRQ2FuY2VsTW92ZVJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNIhQKEkNhbmNlbE1vdmVSZXNwb25zZSIuChBOb2RlVXNhZ2VSZXF1ZXN0EhEKBG5vZGUYASABKARIAIgBAUIHCgVfbm9kZSKjAQoRTm9kZVVzYWdlUmVzcG9uc2USDAoEbm9kZRgBIAEoBBITCgtjcHVfc2Vjb25kcxgCIAEoARIRCglyc3NfYnl0ZXMYAyABKAQSFgoOcnNzX3BlYWtfYnl0ZXMYBCABKAQSFgoOdXB0aW1lX3NlY29uZHMYBSABKAESFwoPZGF0YV9mcmVlX2J5dGVzGAYgASgEEg8KB3Byb2Nlc3MYByABKAkiUQoFVG9rZW4SDAoEbmFtZRgBIAEoCRIMCgR1c2VyGAIgASgJEhoKDWV4cGlyZXNfYXRfbXMYAyABKANIAIgBAUIQCg5fZXhwaXJlc19hdF9tcyJaChJDcmVhdGVUb2tlblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgR1c2VyGAIgASgJEhgKC2xpZmV0aW1lX21zGAMgASgDSACIAQFCDgoMX2xpZmV0aW1lX21zIiUKE0NyZWF0ZVRva2VuUmVzcG9uc2USDgoGc2VjcmV0GAEgASgJIiIKEkRlbGV0ZVRva2VuUmVxdWVzdBIMCgRuYW1lGAEgASgJIhUKE0RlbGV0ZVRva2VuUmVzcG9uc2UiEwoRTGlzdFRva2Vuc1JlcXVlc3QiOQoSTGlzdFRva2Vuc1Jlc3BvbnNlEiMKBnRva2VucxgBIAMoCzITLmhpZ2h3YXRlci52MS5Ub2tlbiJhCglBY2Nlc3NLZXkSDAoEbmFtZRgBIAEoCRIMCgR1c2VyGAIgASgJEgoKAmlkGAMgASgJEhoKDWV4cGlyZXNfYXRfbXMYBCABKANIAIgBAUIQCg5fZXhwaXJlc19hdF9tcyJeChZDcmVhdGVBY2Nlc3NLZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEdXNlchgCIAEoCRIYCgtsaWZldGltZV9tcxgDIAEoA0gAiAEBQg4KDF9saWZldGltZV9tcyI1ChdDcmVhdGVBY2Nlc3NLZXlSZXNwb25zZRIKCgJpZBgBIAEoCRIOCgZzZWNyZXQYAiABKAkiJgoWRGVsZXRlQWNjZXNzS2V5UmVxdWVzdBIMCgRuYW1lGAEgASgJIhkKF0RlbGV0ZUFjY2Vzc0tleVJlc3BvbnNlIhcKFUxpc3RBY2Nlc3NLZXlzUmVxdWVzdCI/ChZMaXN0QWNjZXNzS2V5c1Jlc3BvbnNlEiUKBGtleXMYASADKAsyFy5oaWdod2F0ZXIudjEuQWNjZXNzS2V5ImcKC1F1b3RhRW50aXR5EhEKBHVzZXIYASABKAlIAIgBARIWCgljbGllbnRfaWQYAiABKAlIAYgBARIPCgJpcBgDIAEoCUgCiAEBQgcKBV91c2VyQgwKCl9jbGllbnRfaWRCBQoDX2lwIpIBCgVRdW90YRIpCgZlbnRpdHkYASABKAsyGS5oaWdod2F0ZXIudjEuUXVvdGFFbnRpdHkSLwoGbGltaXRzGAIgAygLMh8uaGlnaHdhdGVyLnYxLlF1b3RhLkxpbWl0c0VudHJ5Gi0KC0xpbWl0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEisAEKEUFsdGVyUXVvdGFSZXF1ZXN0EikKBmVudGl0eRgBIAEoCzIZLmhpZ2h3YXRlci52MS5RdW90YUVudGl0eRI1CgNzZXQYAiADKAsyKC5oaWdod2F0ZXIudjEuQWx0ZXJRdW90YVJlcXVlc3QuU2V0RW50cnkSDQoFdW5zZXQYAyADKAkaKgoIU2V0RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASIUChJBbHRlclF1b3RhUmVzcG9uc2UiEwoRTGlzdFF1b3Rhc1JlcXVlc3QiOQoSTGlzdFF1b3Rhc1Jlc3BvbnNlEiMKBnF1b3RhcxgBIAMoCzITLmhpZ2h3YXRlci52MS5RdW90YSIZChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdCJLChhMaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USLwoMdHJhbnNhY3Rpb25zGAEgAygLMhkuaGlnaHdhdGVyLnYxLlRyYW5zYWN0aW9uIjYKGkRlc2NyaWJlVHJhbnNhY3Rpb25SZXF1ZXN0EhgKEHRyYW5zYWN0aW9uYWxfaWQYASABKAkiTQobRGVzY3JpYmVUcmFuc2FjdGlvblJlc3BvbnNlEi4KC3RyYW5zYWN0aW9uGAEgASgLMhkuaGlnaHdhdGVyLnYxLlRyYW5zYWN0aW9uIjMKF0Fib3J0VHJhbnNhY3Rpb25SZXF1ZXN0EhgKEHRyYW5zYWN0aW9uYWxfaWQYASABKAkiGgoYQWJvcnRUcmFuc2FjdGlvblJlc3BvbnNlIsQBCgtUcmFuc2FjdGlvbhIYChB0cmFuc2FjdGlvbmFsX2lkGAEgASgJEg0KBXN0YXRlGAIgASgJEhMKC3Byb2R1Y2VyX2lkGAMgASgDEhYKDnByb2R1Y2VyX2Vwb2NoGAQgASgFEhMKC2JlZ2FuX2F0X21zGAUgASgDEhIKCnRpbWVvdXRfbXMYBiABKAQSNgoKcGFydGl0aW9ucxgHIAMoCzIiLmhpZ2h3YXRlci52MS5UcmFuc2FjdGlvblBhcnRpdGlvbiI4ChRUcmFuc2FjdGlvblBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0i2AEKB1dlYmhvb2sSDAoEbmFtZRgBIAEoCRINCgV0b3BpYxgCIAEoCRINCgVncm91cBgDIAEoCRILCgN1cmwYBCABKAkSEAoIcGFyYWxsZWwYBSABKA0SEgoKdGltZW91dF9tcxgGIAEoBBIUCgxoZWFkZXJfbmFtZXMYByADKAkSHQoQb3ZlcmxhcF91bnRpbF9tcxgIIAEoA0gAiAEBEhYKCXNuc190b3BpYxgJIAEoCUgBiAEBQhMKEV9vdmVybGFwX3VudGlsX21zQgwKCl9zbnNfdG9waWMiiwEKDFdlYmhvb2tRdWV1ZRIPCgdiYWNrbG9nGAEgASgEEgwKBGRlYWQYAiABKAQSDQoFYWNrZWQYAyABKAQSFAoMYXR0ZW1wdHNfbWF4GAQgASgNEhcKD3JldHJ5X3BlcmlvZF9tcxgFIAEoBBITCgZwYXVzZWQYBiABKAlIAIgBAUIJCgdfcGF1c2VkIuMBCgtXZWJob29rQ2FsbBIKCgJpZBgBIAEoCRINCgVhdF9tcxgCIAEoAxITCgtkdXJhdGlvbl9tcxgDIAEoBBIWCglwYXJ0aXRpb24YBCABKA1IAIgBARITCgZvZmZzZXQYBSABKANIAYgBARIUCgdhdHRlbXB0GAYgASgNSAKIAQESEwoGc3RhdHVzGAcgASgNSAOIAQESEgoFZXJyb3IYCCABKAlIBIgBAUIMCgpfcGFydGl0aW9uQgkKB19vZmZzZXRCCgoIX2F0dGVtcHRCCQoHX3N0YXR1c0IICgZfZXJyb3IieQoOV2ViaG9va0hlYWRlcnMSOAoGdmFsdWVzGAEgAygLMiguaGlnaHdhdGVyLnYxLldlYmhvb2tIZWFkZXJzLlZhbHVlc0VudHJ5Gi0KC1ZhbHVlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEinQIKEVNldFdlYmhvb2tSZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFdG9waWMYAiABKAkSCwoDdXJsGAMgASgJEhIKBWdyb3VwGAQgASgJSACIAQESEwoGc2VjcmV0GAUgASgJSAGIAQESFQoIcGFyYWxsZWwYBiABKA1IAogBARIXCgp0aW1lb3V0X21zGAcgASgESAOIAQESEAoIZnJvbV9lbmQYCCABKAgSLQoHaGVhZGVycxgJIAEoCzIcLmhpZ2h3YXRlci52MS5XZWJob29rSGVhZGVycxITCgttdXN0X2JlX25ldxgKIAEoCEIICgZfZ3JvdXBCCQoHX3NlY3JldEILCglfcGFyYWxsZWxCDQoLX3RpbWVvdXRfbXMirQEKElNldFdlYmhvb2tSZXNwb25zZRImCgd3ZWJob29rGAEgASgLMhUuaGlnaHdhdGVyLnYxLldlYmhvb2sSKQoFcXVldWUYAiABKAsyGi5oaWdod2F0ZXIudjEuV2ViaG9va1F1ZXVlEg4KBmlzX25ldxgDIAEoCBIUCgxpc19ncm91cF9uZXcYBCABKAgSEwoGc2VjcmV0GAUgASgJSACIAQFCCQoHX3NlY3JldCIkChREZWxldGVXZWJob29rUmVxdWVzdBIMCgRuYW1lGAEgASgJIhcKFURlbGV0ZVdlYmhvb2tSZXNwb25zZSIVChNMaXN0V2ViaG9va3NSZXF1ZXN0Ij8KFExpc3RXZWJob29rc1Jlc3BvbnNlEicKCHdlYmhvb2tzGAEgAygLMhUuaGlnaHdhdGVyLnYxLldlYmhvb2siJgoWRGVzY3JpYmVXZWJob29rUmVxdWVzdBIMCgRuYW1lGAEgASgJImwKF0Rlc2NyaWJlV2ViaG9va1Jlc3BvbnNlEiYKB3dlYmhvb2sYASABKAsyFS5oaWdod2F0ZXIudjEuV2ViaG9vaxIpCgVxdWV1ZRgCIAEoCzIaLmhpZ2h3YXRlci52MS5XZWJob29rUXVldWUiJwoXTGlzdFdlYmhvb2tDYWxsc1JlcXVlc3QSDAoEbmFtZRgBIAEoCSJEChhMaXN0V2ViaG9va0NhbGxzUmVzcG9uc2USKAoFY2FsbHMYASADKAsyGS5oaWdod2F0ZXIudjEuV2ViaG9va0NhbGwiIgoSVGVzdFdlYmhvb2tSZXF1ZXN0EgwKBG5hbWUYASABKAkiPgoTVGVzdFdlYmhvb2tSZXNwb25zZRInCgRjYWxsGAEgASgLMhkuaGlnaHdhdGVyLnYxLldlYmhvb2tDYWxsInIKGlJvdGF0ZVdlYmhvb2tTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSEwoGc2VjcmV0GAIgASgJSACIAQESFwoKb3ZlcmxhcF9tcxgDIAEoBEgBiAEBQgkKB19zZWNyZXRCDQoLX292ZXJsYXBfbXMiZQobUm90YXRlV2ViaG9va1NlY3JldFJlc3BvbnNlEiYKB3dlYmhvb2sYASABKAsyFS5oaWdod2F0ZXIudjEuV2ViaG9vaxITCgZzZWNyZXQYAiABKAlIAIgBAUIJCgdfc2VjcmV0Kp4BCgxSZXNvdXJjZUtpbmQSHQoZUkVTT1VSQ0VfS0lORF9VTlNQRUNJRklFRBAAEhcKE1JFU09VUkNFX0tJTkRfVE9QSUMQAhIXChNSRVNPVVJDRV9LSU5EX0dST1VQEAMSGQoVUkVTT1VSQ0VfS0lORF9DTFVTVEVSEAQSIgoeUkVTT1VSQ0VfS0lORF9UUkFOU0FDVElPTkFMX0lEEAUqtgIKCU9wZXJhdGlvbhIZChVPUEVSQVRJT05fVU5TUEVDSUZJRUQQABIRCg1PUEVSQVRJT05fQUxMEAISEgoOT1BFUkFUSU9OX1JFQUQQAxITCg9PUEVSQVRJT05fV1JJVEUQBBIUChBPUEVSQVRJT05fQ1JFQVRFEAUSFAoQT1BFUkFUSU9OX0RFTEVURRAGEhMKD09QRVJBVElPTl9BTFRFUhAHEhYKEk9QRVJBVElPTl9ERVNDUklCRRAIEhwKGE9QRVJBVElPTl9DTFVTVEVSX0FDVElPThAJEh4KGk9QRVJBVElPTl9ERVNDUklCRV9DT05GSUdTEAoSGwoXT1BFUkFUSU9OX0FMVEVSX0NPTkZJR1MQCxIeChpPUEVSQVRJT05fSURFTVBPVEVOVF9XUklURRAMKnkKC1JlcGxpY2FSb2xlEhwKGFJFUExJQ0FfUk9MRV9VTlNQRUNJRklFRBAAEhcKE1JFUExJQ0FfUk9MRV9MRUFERVIQARIZChVSRVBMSUNBX1JPTEVfRk9MTE9XRVIQAhIYChRSRVBMSUNBX1JPTEVfTEVBUk5FUhADKncKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFQoRTk9ERV9TVEFURV9BQ1RJVkUQARIXChNOT0RFX1NUQVRFX0RSQUlOSU5HEAISHgoaTk9ERV9TVEFURV9ERUNPTU1JU1NJT05JTkcQAypRCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhQKEFNFVkVSSVRZX1dBUk5JTkcQARIVChFTRVZFUklUWV9DUklUSUNBTBACMqsdCgxBZG1pblNlcnZpY2USUgoLQ3JlYXRlVG9waWMSIC5oaWdod2F0ZXIudjEuQ3JlYXRlVG9waWNSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLkNyZWF0ZVRvcGljUmVzcG9uc2USUgoLRGVsZXRlVG9waWMSIC5oaWdod2F0ZXIudjEuRGVsZXRlVG9waWNSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLkRlbGV0ZVRvcGljUmVzcG9uc2USVQoMUmVzdG9yZVRvcGljEiEuaGlnaHdhdGVyLnYxLlJlc3RvcmVUb3BpY1JlcXVlc3QaIi5oaWdod2F0ZXIudjEuUmVzdG9yZVRvcGljUmVzcG9uc2USZAoRTGlzdERlbGV0ZWRUb3BpY3MSJi5oaWdod2F0ZXIudjEuTGlzdERlbGV0ZWRUb3BpY3NSZXF1ZXN0GicuaGlnaHdhdGVyLnYxLkxpc3REZWxldGVkVG9waWNzUmVzcG9uc2USTwoKQWx0ZXJUb3BpYxIfLmhpZ2h3YXRlci52MS5BbHRlclRvcGljUmVxdWVzdBogLmhpZ2h3YXRlci52MS5BbHRlclRvcGljUmVzcG9uc2USTwoKTGlzdFRvcGljcxIfLmhpZ2h3YXRlci52MS5MaXN0VG9waWNzUmVxdWVzdBogLmhpZ2h3YXRlci52MS5MaXN0VG9waWNzUmVzcG9uc2USWAoNRGVzY3JpYmVUb3BpYxIiLmhpZ2h3YXRlci52MS5EZXNjcmliZVRvcGljUmVxdWVzdBojLmhpZ2h3YXRlci52MS5EZXNjcmliZVRvcGljUmVzcG9uc2USXgoPRGVzY3JpYmVDbHVzdGVyEiQuaGlnaHdhdGVyLnYxLkRlc2NyaWJlQ2x1c3RlclJlcXVlc3QaJS5oaWdod2F0ZXIudjEuRGVzY3JpYmVDbHVzdGVyUmVzcG9uc2USTAoJTm9kZVVzYWdlEh4uaGlnaHdhdGVyLnYxLk5vZGVVc2FnZVJlcXVlc3QaHy5oaWdod2F0ZXIudjEuTm9kZVVzYWdlUmVzcG9uc2USWAoNQ2x1c3RlckhlYWx0aBIiLmhpZ2h3YXRlci52MS5DbHVzdGVySGVhbHRoUmVxdWVzdBojLmhpZ2h3YXRlci52MS5DbHVzdGVySGVhbHRoUmVzcG9uc2USVQoMU2V0Tm9kZVN0YXRlEiEuaGlnaHdhdGVyLnYxLlNldE5vZGVTdGF0ZVJlcXVlc3QaIi5oaWdod2F0ZXIudjEuU2V0Tm9kZVN0YXRlUmVzcG9uc2USUgoLUmVwbGFjZU5vZGUSIC5oaWdod2F0ZXIudjEuUmVwbGFjZU5vZGVSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLlJlcGxhY2VOb2RlUmVzcG9uc2USTwoKUmVtb3ZlTm9kZRIfLmhpZ2h3YXRlci52MS5SZW1vdmVOb2RlUmVxdWVzdBogLmhpZ2h3YXRlci52MS5SZW1vdmVOb2RlUmVzcG9uc2USRgoHQmFsYW5jZRIcLmhpZ2h3YXRlci52MS5CYWxhbmNlUmVxdWVzdBodLmhpZ2h3YXRlci52MS5CYWxhbmNlUmVzcG9uc2USWwoOVHJhbnNmZXJMZWFkZXISIy5oaWdod2F0ZXIudjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiQuaGlnaHdhdGVyLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVQoMTW92ZVJlcGxpY2FzEiEuaGlnaHdhdGVyLnYxLk1vdmVSZXBsaWNhc1JlcXVlc3QaIi5oaWdod2F0ZXIudjEuTW92ZVJlcGxpY2FzUmVzcG9uc2USTwoKQ2FuY2VsTW92ZRIfLmhpZ2h3YXRlci52MS5DYW5jZWxNb3ZlUmVxdWVzdBogLmhpZ2h3YXRlci52MS5DYW5jZWxNb3ZlUmVzcG9uc2USTwoKQ3JlYXRlVXNlchIfLmhpZ2h3YXRlci52MS5DcmVhdGVVc2VyUmVxdWVzdBogLmhpZ2h3YXRlci52MS5DcmVhdGVVc2VyUmVzcG9uc2USUgoLU2V0UGFzc3dvcmQSIC5oaWdod2F0ZXIudjEuU2V0UGFzc3dvcmRSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLlNldFBhc3N3b3JkUmVzcG9uc2USSQoIU2V0Um9sZXMSHS5oaWdod2F0ZXIudjEuU2V0Um9sZXNSZXF1ZXN0Gh4uaGlnaHdhdGVyLnYxLlNldFJvbGVzUmVzcG9uc2USTwoKRGVsZXRlVXNlchIfLmhpZ2h3YXRlci52MS5EZWxldGVVc2VyUmVxdWVzdBogLmhpZ2h3YXRlci52MS5EZWxldGVVc2VyUmVzcG9uc2USTAoJTGlzdFVzZXJzEh4uaGlnaHdhdGVyLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHy5oaWdod2F0ZXIudjEuTGlzdFVzZXJzUmVzcG9uc2USSQoIQWRkUnVsZXMSHS5oaWdod2F0ZXIudjEuQWRkUnVsZXNSZXF1ZXN0Gh4uaGlnaHdhdGVyLnYxLkFkZFJ1bGVzUmVzcG9uc2USUgoLUmVtb3ZlUnVsZXMSIC5oaWdod2F0ZXIudjEuUmVtb3ZlUnVsZXNSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLlJlbW92ZVJ1bGVzUmVzcG9uc2USTAoJTGlzdFJ1bGVzEh4uaGlnaHdhdGVyLnYxLkxpc3RSdWxlc1JlcXVlc3QaHy5oaWdod2F0ZXIudjEuTGlzdFJ1bGVzUmVzcG9uc2USUgoLQ3JlYXRlVG9rZW4SIC5oaWdod2F0ZXIudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2USUgoLRGVsZXRlVG9rZW4SIC5oaWdod2F0ZXIudjEuRGVsZXRlVG9rZW5SZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLkRlbGV0ZVRva2VuUmVzcG9uc2USTwoKTGlzdFRva2VucxIfLmhpZ2h3YXRlci52MS5MaXN0VG9rZW5zUmVxdWVzdBogLmhpZ2h3YXRlci52MS5MaXN0VG9rZW5zUmVzcG9uc2USXgoPQ3JlYXRlQWNjZXNzS2V5EiQuaGlnaHdhdGVyLnYxLkNyZWF0ZUFjY2Vzc0tleVJlcXVlc3QaJS5oaWdod2F0ZXIudjEuQ3JlYXRlQWNjZXNzS2V5UmVzcG9uc2USXgoPRGVsZXRlQWNjZXNzS2V5EiQuaGlnaHdhdGVyLnYxLkRlbGV0ZUFjY2Vzc0tleVJlcXVlc3QaJS5oaWdod2F0ZXIudjEuRGVsZXRlQWNjZXNzS2V5UmVzcG9uc2USWwoOTGlzdEFjY2Vzc0tleXMSIy5oaWdod2F0ZXIudjEuTGlzdEFjY2Vzc0tleXNSZXF1ZXN0GiQuaGlnaHdhdGVyLnYxLkxpc3RBY2Nlc3NLZXlzUmVzcG9uc2USYQoQTGlzdFRyYW5zYWN0aW9ucxIlLmhpZ2h3YXRlci52MS5MaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBomLmhpZ2h3YXRlci52MS5MaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USagoTRGVzY3JpYmVUcmFuc2FjdGlvbhIoLmhpZ2h3YXRlci52MS5EZXNjcmliZVRyYW5zYWN0aW9uUmVxdWVzdBopLmhpZ2h3YXRlci52MS5EZXNjcmliZVRyYW5zYWN0aW9uUmVzcG9uc2USYQoQQWJvcnRUcmFuc2FjdGlvbhIlLmhpZ2h3YXRlci52MS5BYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBomLmhpZ2h3YXRlci52MS5BYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USTwoKQWx0ZXJRdW90YRIfLmhpZ2h3YXRlci52MS5BbHRlclF1b3RhUmVxdWVzdBogLmhpZ2h3YXRlci52MS5BbHRlclF1b3RhUmVzcG9uc2USTwoKTGlzdFF1b3RhcxIfLmhpZ2h3YXRlci52MS5MaXN0UXVvdGFzUmVxdWVzdBogLmhpZ2h3YXRlci52MS5MaXN0UXVvdGFzUmVzcG9uc2USTwoKU2V0V2ViaG9vaxIfLmhpZ2h3YXRlci52MS5TZXRXZWJob29rUmVxdWVzdBogLmhpZ2h3YXRlci52MS5TZXRXZWJob29rUmVzcG9uc2USWAoNRGVsZXRlV2ViaG9vaxIiLmhpZ2h3YXRlci52MS5EZWxldGVXZWJob29rUmVxdWVzdBojLmhpZ2h3YXRlci52MS5EZWxldGVXZWJob29rUmVzcG9uc2USVQoMTGlzdFdlYmhvb2tzEiEuaGlnaHdhdGVyLnYxLkxpc3RXZWJob29rc1JlcXVlc3QaIi5oaWdod2F0ZXIudjEuTGlzdFdlYmhvb2tzUmVzcG9uc2USXgoPRGVzY3JpYmVXZWJob29rEiQuaGlnaHdhdGVyLnYxLkRlc2NyaWJlV2ViaG9va1JlcXVlc3QaJS5oaWdod2F0ZXIudjEuRGVzY3JpYmVXZWJob29rUmVzcG9uc2USYQoQTGlzdFdlYmhvb2tDYWxscxIlLmhpZ2h3YXRlci52MS5MaXN0V2ViaG9va0NhbGxzUmVxdWVzdBomLmhpZ2h3YXRlci52MS5MaXN0V2ViaG9va0NhbGxzUmVzcG9uc2USUgoLVGVzdFdlYmhvb2sSIC5oaWdod2F0ZXIudjEuVGVzdFdlYmhvb2tSZXF1ZXN0GiEuaGlnaHdhdGVyLnYxLlRlc3RXZWJob29rUmVzcG9uc2USagoTUm90YXRlV2ViaG9va1NlY3JldBIoLmhpZ2h3YXRlci52MS5Sb3RhdGVXZWJob29rU2VjcmV0UmVxdWVzdBopLmhpZ2h3YXRlci52MS5Sb3RhdGVXZWJob29rU2VjcmV0UmVzcG9uc2ViBnByb3RvMw");
+
+/**
+ * An ACL rule, which allows or denies an operation to a user. The numbers are those of Kafka's ACLs.
+ *
+ * @generated from message highwater.v1.AccessRule
+ */
+export type AccessRule = Message<"highwater.v1.AccessRule"> & {
+  /**
+   * The name of the user; "*" is everybody, and "role:NAME" every user with that role.
+   *
+   * @generated from field: string user = 1;
+   */
+  user: string;
+
+  /**
+   * @generated from field: highwater.v1.ResourceKind resource = 2;
+   */
+  resource: ResourceKind;
+
+  /**
+   * The name of the resource; "*" is every one of this kind. Empty for the cluster.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * The rule applies to every resource whose name begins with `name`.
+   *
+   * @generated from field: bool prefix = 4;
+   */
+  prefix: boolean;
+
+  /**
+   * @generated from field: highwater.v1.Operation operation = 5;
+   */
+  operation: Operation;
+
+  /**
+   * The IP address of the client; empty for any.
+   *
+   * @generated from field: string host = 6;
+   */
+  host: string;
+
+  /**
+   * The operation is denied. A deny rule overrides all allow rules.
+   *
+   * @generated from field: bool denied = 7;
+   */
+  denied: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.AccessRule.
+ * Use `create(AccessRuleSchema)` to create a new message.
+ */
+export const AccessRuleSchema: GenMessage<AccessRule> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 0);
+
+/**
+ * @generated from message highwater.v1.AddRulesRequest
+ */
+export type AddRulesRequest = Message<"highwater.v1.AddRulesRequest"> & {
+  /**
+   * @generated from field: repeated highwater.v1.AccessRule rules = 1;
+   */
+  rules: AccessRule[];
+};
+
+/**
+ * Describes the message highwater.v1.AddRulesRequest.
+ * Use `create(AddRulesRequestSchema)` to create a new message.
+ */
+export const AddRulesRequestSchema: GenMessage<AddRulesRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 1);
+
+/**
+ * @generated from message highwater.v1.AddRulesResponse
+ */
+export type AddRulesResponse = Message<"highwater.v1.AddRulesResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.AddRulesResponse.
+ * Use `create(AddRulesResponseSchema)` to create a new message.
+ */
+export const AddRulesResponseSchema: GenMessage<AddRulesResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 2);
+
+/**
+ * @generated from message highwater.v1.RemoveRulesRequest
+ */
+export type RemoveRulesRequest = Message<"highwater.v1.RemoveRulesRequest"> & {
+  /**
+   * @generated from field: repeated highwater.v1.AccessRule rules = 1;
+   */
+  rules: AccessRule[];
+};
+
+/**
+ * Describes the message highwater.v1.RemoveRulesRequest.
+ * Use `create(RemoveRulesRequestSchema)` to create a new message.
+ */
+export const RemoveRulesRequestSchema: GenMessage<RemoveRulesRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 3);
+
+/**
+ * @generated from message highwater.v1.RemoveRulesResponse
+ */
+export type RemoveRulesResponse = Message<"highwater.v1.RemoveRulesResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.RemoveRulesResponse.
+ * Use `create(RemoveRulesResponseSchema)` to create a new message.
+ */
+export const RemoveRulesResponseSchema: GenMessage<RemoveRulesResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 4);
+
+/**
+ * @generated from message highwater.v1.ListRulesRequest
+ */
+export type ListRulesRequest = Message<"highwater.v1.ListRulesRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListRulesRequest.
+ * Use `create(ListRulesRequestSchema)` to create a new message.
+ */
+export const ListRulesRequestSchema: GenMessage<ListRulesRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 5);
+
+/**
+ * @generated from message highwater.v1.ListRulesResponse
+ */
+export type ListRulesResponse = Message<"highwater.v1.ListRulesResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.AccessRule rules = 1;
+   */
+  rules: AccessRule[];
+
+  /**
+   * @generated from field: repeated highwater.v1.PermissionPattern permissions = 2;
+   */
+  permissions: PermissionPattern[];
+};
+
+/**
+ * Describes the message highwater.v1.ListRulesResponse.
+ * Use `create(ListRulesResponseSchema)` to create a new message.
+ */
+export const ListRulesResponseSchema: GenMessage<ListRulesResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 6);
+
+/**
+ * One regular expression of a permission that was set through RabbitMQ's management API, or imported.
+ *
+ * @generated from message highwater.v1.PermissionPattern
+ */
+export type PermissionPattern = Message<"highwater.v1.PermissionPattern"> & {
+  /**
+   * @generated from field: string user = 1;
+   */
+  user: string;
+
+  /**
+   * @generated from field: string vhost = 2;
+   */
+  vhost: string;
+
+  /**
+   * Set for a topic permission, which restricts the routing keys of this exchange.
+   *
+   * @generated from field: optional string exchange = 3;
+   */
+  exchange?: string | undefined;
+
+  /**
+   * "configure", "write" or "read".
+   *
+   * @generated from field: string operation = 4;
+   */
+  operation: string;
+
+  /**
+   * @generated from field: string pattern = 5;
+   */
+  pattern: string;
+};
+
+/**
+ * Describes the message highwater.v1.PermissionPattern.
+ * Use `create(PermissionPatternSchema)` to create a new message.
+ */
+export const PermissionPatternSchema: GenMessage<PermissionPattern> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 7);
+
+/**
+ * @generated from message highwater.v1.CreateUserRequest
+ */
+export type CreateUserRequest = Message<"highwater.v1.CreateUserRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string password = 2;
+   */
+  password: string;
+
+  /**
+   * The user may do everything, without any rule. In a cluster without an administrator, the new user always becomes
+   * one.
+   *
+   * @generated from field: bool admin = 3;
+   */
+  admin: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.CreateUserRequest.
+ * Use `create(CreateUserRequestSchema)` to create a new message.
+ */
+export const CreateUserRequestSchema: GenMessage<CreateUserRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 8);
+
+/**
+ * @generated from message highwater.v1.CreateUserResponse
+ */
+export type CreateUserResponse = Message<"highwater.v1.CreateUserResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.CreateUserResponse.
+ * Use `create(CreateUserResponseSchema)` to create a new message.
+ */
+export const CreateUserResponseSchema: GenMessage<CreateUserResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 9);
+
+/**
+ * @generated from message highwater.v1.SetPasswordRequest
+ */
+export type SetPasswordRequest = Message<"highwater.v1.SetPasswordRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string password = 2;
+   */
+  password: string;
+};
+
+/**
+ * Describes the message highwater.v1.SetPasswordRequest.
+ * Use `create(SetPasswordRequestSchema)` to create a new message.
+ */
+export const SetPasswordRequestSchema: GenMessage<SetPasswordRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 10);
+
+/**
+ * @generated from message highwater.v1.SetPasswordResponse
+ */
+export type SetPasswordResponse = Message<"highwater.v1.SetPasswordResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.SetPasswordResponse.
+ * Use `create(SetPasswordResponseSchema)` to create a new message.
+ */
+export const SetPasswordResponseSchema: GenMessage<SetPasswordResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 11);
+
+/**
+ * @generated from message highwater.v1.SetRolesRequest
+ */
+export type SetRolesRequest = Message<"highwater.v1.SetRolesRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: repeated string roles = 2;
+   */
+  roles: string[];
+};
+
+/**
+ * Describes the message highwater.v1.SetRolesRequest.
+ * Use `create(SetRolesRequestSchema)` to create a new message.
+ */
+export const SetRolesRequestSchema: GenMessage<SetRolesRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 12);
+
+/**
+ * @generated from message highwater.v1.SetRolesResponse
+ */
+export type SetRolesResponse = Message<"highwater.v1.SetRolesResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.SetRolesResponse.
+ * Use `create(SetRolesResponseSchema)` to create a new message.
+ */
+export const SetRolesResponseSchema: GenMessage<SetRolesResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 13);
+
+/**
+ * @generated from message highwater.v1.DeleteUserRequest
+ */
+export type DeleteUserRequest = Message<"highwater.v1.DeleteUserRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteUserRequest.
+ * Use `create(DeleteUserRequestSchema)` to create a new message.
+ */
+export const DeleteUserRequestSchema: GenMessage<DeleteUserRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 14);
+
+/**
+ * @generated from message highwater.v1.DeleteUserResponse
+ */
+export type DeleteUserResponse = Message<"highwater.v1.DeleteUserResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteUserResponse.
+ * Use `create(DeleteUserResponseSchema)` to create a new message.
+ */
+export const DeleteUserResponseSchema: GenMessage<DeleteUserResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 15);
+
+/**
+ * @generated from message highwater.v1.ListUsersRequest
+ */
+export type ListUsersRequest = Message<"highwater.v1.ListUsersRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListUsersRequest.
+ * Use `create(ListUsersRequestSchema)` to create a new message.
+ */
+export const ListUsersRequestSchema: GenMessage<ListUsersRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 16);
+
+/**
+ * @generated from message highwater.v1.ListUsersResponse
+ */
+export type ListUsersResponse = Message<"highwater.v1.ListUsersResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.User users = 1;
+   */
+  users: User[];
+};
+
+/**
+ * Describes the message highwater.v1.ListUsersResponse.
+ * Use `create(ListUsersResponseSchema)` to create a new message.
+ */
+export const ListUsersResponseSchema: GenMessage<ListUsersResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 17);
+
+/**
+ * @generated from message highwater.v1.User
+ */
+export type User = Message<"highwater.v1.User"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The user may do everything.
+   *
+   * @generated from field: bool admin = 2;
+   */
+  admin: boolean;
+
+  /**
+   * @generated from field: repeated string roles = 3;
+   */
+  roles: string[];
+};
+
+/**
+ * Describes the message highwater.v1.User.
+ * Use `create(UserSchema)` to create a new message.
+ */
+export const UserSchema: GenMessage<User> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 18);
 
 /**
  * @generated from message highwater.v1.CreateTopicRequest
@@ -55,7 +454,7 @@ export type CreateTopicRequest = Message<"highwater.v1.CreateTopicRequest"> & {
  * Use `create(CreateTopicRequestSchema)` to create a new message.
  */
 export const CreateTopicRequestSchema: GenMessage<CreateTopicRequest> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 0);
+  messageDesc(file_highwater_v1_admin, 19);
 
 /**
  * @generated from message highwater.v1.CreateTopicResponse
@@ -72,7 +471,305 @@ export type CreateTopicResponse = Message<"highwater.v1.CreateTopicResponse"> & 
  * Use `create(CreateTopicResponseSchema)` to create a new message.
  */
 export const CreateTopicResponseSchema: GenMessage<CreateTopicResponse> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 1);
+  messageDesc(file_highwater_v1_admin, 20);
+
+/**
+ * @generated from message highwater.v1.DeleteTopicRequest
+ */
+export type DeleteTopicRequest = Message<"highwater.v1.DeleteTopicRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteTopicRequest.
+ * Use `create(DeleteTopicRequestSchema)` to create a new message.
+ */
+export const DeleteTopicRequestSchema: GenMessage<DeleteTopicRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 21);
+
+/**
+ * @generated from message highwater.v1.DeleteTopicResponse
+ */
+export type DeleteTopicResponse = Message<"highwater.v1.DeleteTopicResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteTopicResponse.
+ * Use `create(DeleteTopicResponseSchema)` to create a new message.
+ */
+export const DeleteTopicResponseSchema: GenMessage<DeleteTopicResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 22);
+
+/**
+ * @generated from message highwater.v1.RestoreTopicRequest
+ */
+export type RestoreTopicRequest = Message<"highwater.v1.RestoreTopicRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The id of the deleted topic; absent for the last deleted one with this name.
+   *
+   * @generated from field: optional string id = 2;
+   */
+  id?: string | undefined;
+
+  /**
+   * Another name for the restored topic.
+   *
+   * @generated from field: optional string new_name = 3;
+   */
+  newName?: string | undefined;
+
+  /**
+   * Lets a partition whose manifest is damaged come back empty.
+   *
+   * @generated from field: bool skip_damaged = 4;
+   */
+  skipDamaged: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.RestoreTopicRequest.
+ * Use `create(RestoreTopicRequestSchema)` to create a new message.
+ */
+export const RestoreTopicRequestSchema: GenMessage<RestoreTopicRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 23);
+
+/**
+ * @generated from message highwater.v1.RestoreTopicResponse
+ */
+export type RestoreTopicResponse = Message<"highwater.v1.RestoreTopicResponse"> & {
+  /**
+   * @generated from field: uint32 replicas = 1;
+   */
+  replicas: number;
+
+  /**
+   * From partition 0 on.
+   *
+   * @generated from field: repeated highwater.v1.RestoredPartition partitions = 2;
+   */
+  partitions: RestoredPartition[];
+};
+
+/**
+ * Describes the message highwater.v1.RestoreTopicResponse.
+ * Use `create(RestoreTopicResponseSchema)` to create a new message.
+ */
+export const RestoreTopicResponseSchema: GenMessage<RestoreTopicResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 24);
+
+/**
+ * @generated from message highwater.v1.RestoredPartition
+ */
+export type RestoredPartition = Message<"highwater.v1.RestoredPartition"> & {
+  /**
+   * @generated from field: int64 start = 1;
+   */
+  start: bigint;
+
+  /**
+   * The offset after the last restored one.
+   *
+   * @generated from field: int64 end = 2;
+   */
+  end: bigint;
+
+  /**
+   * The largest timestamp of the records; absent if there are none.
+   *
+   * @generated from field: optional int64 newest_ms = 3;
+   */
+  newestMs?: bigint | undefined;
+
+  /**
+   * The offset of the first new record.
+   *
+   * @generated from field: int64 continues_at = 4;
+   */
+  continuesAt: bigint;
+
+  /**
+   * The offsets that the partition is known to have had, and whose records the bucket lacks.
+   *
+   * @generated from field: repeated highwater.v1.Gap missing = 5;
+   */
+  missing: Gap[];
+};
+
+/**
+ * Describes the message highwater.v1.RestoredPartition.
+ * Use `create(RestoredPartitionSchema)` to create a new message.
+ */
+export const RestoredPartitionSchema: GenMessage<RestoredPartition> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 25);
+
+/**
+ * @generated from message highwater.v1.ListDeletedTopicsRequest
+ */
+export type ListDeletedTopicsRequest = Message<"highwater.v1.ListDeletedTopicsRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListDeletedTopicsRequest.
+ * Use `create(ListDeletedTopicsRequestSchema)` to create a new message.
+ */
+export const ListDeletedTopicsRequestSchema: GenMessage<ListDeletedTopicsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 26);
+
+/**
+ * @generated from message highwater.v1.ListDeletedTopicsResponse
+ */
+export type ListDeletedTopicsResponse = Message<"highwater.v1.ListDeletedTopicsResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.DeletedTopic topics = 1;
+   */
+  topics: DeletedTopic[];
+};
+
+/**
+ * Describes the message highwater.v1.ListDeletedTopicsResponse.
+ * Use `create(ListDeletedTopicsResponseSchema)` to create a new message.
+ */
+export const ListDeletedTopicsResponseSchema: GenMessage<ListDeletedTopicsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 27);
+
+/**
+ * @generated from message highwater.v1.DeletedTopic
+ */
+export type DeletedTopic = Message<"highwater.v1.DeletedTopic"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string id = 2;
+   */
+  id: string;
+
+  /**
+   * @generated from field: uint32 partitions = 3;
+   */
+  partitions: number;
+
+  /**
+   * @generated from field: int64 deleted_at_ms = 4;
+   */
+  deletedAtMs: bigint;
+
+  /**
+   * The end of its grace period.
+   *
+   * @generated from field: int64 kept_until_ms = 5;
+   */
+  keptUntilMs: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.DeletedTopic.
+ * Use `create(DeletedTopicSchema)` to create a new message.
+ */
+export const DeletedTopicSchema: GenMessage<DeletedTopic> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 28);
+
+/**
+ * @generated from message highwater.v1.AlterTopicRequest
+ */
+export type AlterTopicRequest = Message<"highwater.v1.AlterTopicRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Settings to change.
+   *
+   * @generated from field: map<string, string> set = 2;
+   */
+  set: { [key: string]: string };
+
+  /**
+   * Settings to reset to their defaults.
+   *
+   * @generated from field: repeated string unset = 3;
+   */
+  unset: string[];
+
+  /**
+   * The new number of partitions. Absent: no change. A lower number is refused.
+   *
+   * @generated from field: optional uint32 partitions = 4;
+   */
+  partitions?: number | undefined;
+
+  /**
+   * The new number of replicas per partition. Absent: no change. The cluster changes the partitions one after another.
+   *
+   * @generated from field: optional uint32 replicas = 5;
+   */
+  replicas?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.AlterTopicRequest.
+ * Use `create(AlterTopicRequestSchema)` to create a new message.
+ */
+export const AlterTopicRequestSchema: GenMessage<AlterTopicRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 29);
+
+/**
+ * @generated from message highwater.v1.AlterTopicResponse
+ */
+export type AlterTopicResponse = Message<"highwater.v1.AlterTopicResponse"> & {
+  /**
+   * @generated from field: highwater.v1.Topic topic = 1;
+   */
+  topic?: Topic | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.AlterTopicResponse.
+ * Use `create(AlterTopicResponseSchema)` to create a new message.
+ */
+export const AlterTopicResponseSchema: GenMessage<AlterTopicResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 30);
+
+/**
+ * @generated from message highwater.v1.ListTopicsRequest
+ */
+export type ListTopicsRequest = Message<"highwater.v1.ListTopicsRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListTopicsRequest.
+ * Use `create(ListTopicsRequestSchema)` to create a new message.
+ */
+export const ListTopicsRequestSchema: GenMessage<ListTopicsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 31);
+
+/**
+ * @generated from message highwater.v1.ListTopicsResponse
+ */
+export type ListTopicsResponse = Message<"highwater.v1.ListTopicsResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.Topic topics = 1;
+   */
+  topics: Topic[];
+};
+
+/**
+ * Describes the message highwater.v1.ListTopicsResponse.
+ * Use `create(ListTopicsResponseSchema)` to create a new message.
+ */
+export const ListTopicsResponseSchema: GenMessage<ListTopicsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 32);
 
 /**
  * @generated from message highwater.v1.DescribeTopicRequest
@@ -89,7 +786,7 @@ export type DescribeTopicRequest = Message<"highwater.v1.DescribeTopicRequest"> 
  * Use `create(DescribeTopicRequestSchema)` to create a new message.
  */
 export const DescribeTopicRequestSchema: GenMessage<DescribeTopicRequest> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 2);
+  messageDesc(file_highwater_v1_admin, 33);
 
 /**
  * @generated from message highwater.v1.DescribeTopicResponse
@@ -111,7 +808,7 @@ export type DescribeTopicResponse = Message<"highwater.v1.DescribeTopicResponse"
  * Use `create(DescribeTopicResponseSchema)` to create a new message.
  */
 export const DescribeTopicResponseSchema: GenMessage<DescribeTopicResponse> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 3);
+  messageDesc(file_highwater_v1_admin, 34);
 
 /**
  * @generated from message highwater.v1.Topic
@@ -152,7 +849,7 @@ export type Topic = Message<"highwater.v1.Topic"> & {
  * Use `create(TopicSchema)` to create a new message.
  */
 export const TopicSchema: GenMessage<Topic> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 4);
+  messageDesc(file_highwater_v1_admin, 35);
 
 /**
  * @generated from message highwater.v1.Partition
@@ -263,7 +960,7 @@ export type Partition = Message<"highwater.v1.Partition"> & {
  * Use `create(PartitionSchema)` to create a new message.
  */
 export const PartitionSchema: GenMessage<Partition> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 5);
+  messageDesc(file_highwater_v1_admin, 36);
 
 /**
  * The part of a partition that is in the bucket. It begins at `log_start`.
@@ -305,7 +1002,7 @@ export type RemotePart = Message<"highwater.v1.RemotePart"> & {
  * Use `create(RemotePartSchema)` to create a new message.
  */
 export const RemotePartSchema: GenMessage<RemotePart> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 6);
+  messageDesc(file_highwater_v1_admin, 37);
 
 /**
  * The oldest open transaction of a partition.
@@ -340,7 +1037,7 @@ export type OpenTransaction = Message<"highwater.v1.OpenTransaction"> & {
  * Use `create(OpenTransactionSchema)` to create a new message.
  */
 export const OpenTransactionSchema: GenMessage<OpenTransaction> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 7);
+  messageDesc(file_highwater_v1_admin, 38);
 
 /**
  * Offsets that a partition skipped because too many of its replicas lost power before their sync. Records that were
@@ -365,7 +1062,7 @@ export type Gap = Message<"highwater.v1.Gap"> & {
  * Use `create(GapSchema)` to create a new message.
  */
 export const GapSchema: GenMessage<Gap> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 8);
+  messageDesc(file_highwater_v1_admin, 39);
 
 /**
  * The state of a replica. Unknown values are absent.
@@ -427,7 +1124,7 @@ export type ReplicaStatus = Message<"highwater.v1.ReplicaStatus"> & {
  * Use `create(ReplicaStatusSchema)` to create a new message.
  */
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 9);
+  messageDesc(file_highwater_v1_admin, 40);
 
 /**
  * @generated from message highwater.v1.ConfigValue
@@ -461,7 +1158,1885 @@ export type ConfigValue = Message<"highwater.v1.ConfigValue"> & {
  * Use `create(ConfigValueSchema)` to create a new message.
  */
 export const ConfigValueSchema: GenMessage<ConfigValue> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_admin, 10);
+  messageDesc(file_highwater_v1_admin, 41);
+
+/**
+ * @generated from message highwater.v1.DescribeClusterRequest
+ */
+export type DescribeClusterRequest = Message<"highwater.v1.DescribeClusterRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DescribeClusterRequest.
+ * Use `create(DescribeClusterRequestSchema)` to create a new message.
+ */
+export const DescribeClusterRequestSchema: GenMessage<DescribeClusterRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 42);
+
+/**
+ * @generated from message highwater.v1.DescribeClusterResponse
+ */
+export type DescribeClusterResponse = Message<"highwater.v1.DescribeClusterResponse"> & {
+  /**
+   * A UUID.
+   *
+   * @generated from field: string cluster_id = 1;
+   */
+  clusterId: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.Node nodes = 2;
+   */
+  nodes: Node[];
+
+  /**
+   * @generated from field: optional uint64 controller = 3;
+   */
+  controller?: bigint | undefined;
+
+  /**
+   * The version of the node that answers.
+   *
+   * @generated from field: string version = 4;
+   */
+  version: string;
+
+  /**
+   * The feature level that all nodes support. It rises automatically once all nodes run a version with a higher level;
+   * features that need a higher level are refused until then.
+   *
+   * @generated from field: optional uint32 feature_level = 5;
+   */
+  featureLevel?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeClusterResponse.
+ * Use `create(DescribeClusterResponseSchema)` to create a new message.
+ */
+export const DescribeClusterResponseSchema: GenMessage<DescribeClusterResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 43);
+
+/**
+ * @generated from message highwater.v1.Node
+ */
+export type Node = Message<"highwater.v1.Node"> & {
+  /**
+   * @generated from field: uint64 id = 1;
+   */
+  id: bigint;
+
+  /**
+   * HOST:PORT for clients.
+   *
+   * @generated from field: string address = 2;
+   */
+  address: string;
+
+  /**
+   * HOST:PORT for other nodes.
+   *
+   * @generated from field: string peer_address = 3;
+   */
+  peerAddress: string;
+
+  /**
+   * The failure domain of the node; empty if none is configured.
+   *
+   * @generated from field: string rack = 4;
+   */
+  rack: string;
+
+  /**
+   * @generated from field: highwater.v1.NodeState state = 5;
+   */
+  state: NodeState;
+
+  /**
+   * Whether the controller has received no heartbeat for a while. A fenced node gets no replicas and should not lead
+   * any.
+   *
+   * @generated from field: bool is_fenced = 6;
+   */
+  isFenced: boolean;
+
+  /**
+   * The number of partitions of which the node has a replica, and of those that it leads by preference.
+   *
+   * @generated from field: uint32 replicas = 7;
+   */
+  replicas: number;
+
+  /**
+   * @generated from field: uint32 preferred_leaders = 8;
+   */
+  preferredLeaders: number;
+
+  /**
+   * Reported by the node itself; absent if it did not answer.
+   *
+   * @generated from field: optional string version = 9;
+   */
+  version?: string | undefined;
+
+  /**
+   * @generated from field: optional uint64 data_free_bytes = 10;
+   */
+  dataFreeBytes?: bigint | undefined;
+
+  /**
+   * The number of partitions that the node leads now.
+   *
+   * @generated from field: optional uint32 leaders = 11;
+   */
+  leaders?: number | undefined;
+
+  /**
+   * The time since the answering node last heard from this node, in milliseconds; 0 for itself.
+   *
+   * @generated from field: optional uint64 heard_ms = 12;
+   */
+  heardMs?: bigint | undefined;
+
+  /**
+   * Whether the node votes on the metadata; other nodes only follow.
+   *
+   * @generated from field: optional bool is_metadata_voter = 13;
+   */
+  isMetadataVoter?: boolean | undefined;
+
+  /**
+   * The highest feature level that the node supports; absent if it did not answer.
+   *
+   * @generated from field: optional uint32 feature_level = 14;
+   */
+  featureLevel?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.Node.
+ * Use `create(NodeSchema)` to create a new message.
+ */
+export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 44);
+
+/**
+ * @generated from message highwater.v1.ClusterHealthRequest
+ */
+export type ClusterHealthRequest = Message<"highwater.v1.ClusterHealthRequest"> & {
+  /**
+   * Return only the partitions that would lose their majority if this node stopped now. Older servers return all
+   * problems.
+   *
+   * @generated from field: optional uint64 without_node = 1;
+   */
+  withoutNode?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ClusterHealthRequest.
+ * Use `create(ClusterHealthRequestSchema)` to create a new message.
+ */
+export const ClusterHealthRequestSchema: GenMessage<ClusterHealthRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 45);
+
+/**
+ * @generated from message highwater.v1.ClusterHealthResponse
+ */
+export type ClusterHealthResponse = Message<"highwater.v1.ClusterHealthResponse"> & {
+  /**
+   * The most severe problems first; empty if the cluster is healthy.
+   *
+   * @generated from field: repeated highwater.v1.Problem problems = 1;
+   */
+  problems: Problem[];
+
+  /**
+   * @generated from field: repeated highwater.v1.Notice notices = 2;
+   */
+  notices: Notice[];
+};
+
+/**
+ * Describes the message highwater.v1.ClusterHealthResponse.
+ * Use `create(ClusterHealthResponseSchema)` to create a new message.
+ */
+export const ClusterHealthResponseSchema: GenMessage<ClusterHealthResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 46);
+
+/**
+ * A state that may be intended, such as a paused queue. It does not make the cluster unhealthy.
+ *
+ * @generated from message highwater.v1.Notice
+ */
+export type Notice = Message<"highwater.v1.Notice"> & {
+  /**
+   * The state, and the affected object.
+   *
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * What to do if it is not intended.
+   *
+   * @generated from field: string advice = 2;
+   */
+  advice: string;
+};
+
+/**
+ * Describes the message highwater.v1.Notice.
+ * Use `create(NoticeSchema)` to create a new message.
+ */
+export const NoticeSchema: GenMessage<Notice> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 47);
+
+/**
+ * @generated from message highwater.v1.Problem
+ */
+export type Problem = Message<"highwater.v1.Problem"> & {
+  /**
+   * @generated from field: highwater.v1.Severity severity = 1;
+   */
+  severity: Severity;
+
+  /**
+   * The problem, and the affected object.
+   *
+   * @generated from field: string text = 2;
+   */
+  text: string;
+
+  /**
+   * What to do about it.
+   *
+   * @generated from field: string advice = 3;
+   */
+  advice: string;
+};
+
+/**
+ * Describes the message highwater.v1.Problem.
+ * Use `create(ProblemSchema)` to create a new message.
+ */
+export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 48);
+
+/**
+ * @generated from message highwater.v1.SetNodeStateRequest
+ */
+export type SetNodeStateRequest = Message<"highwater.v1.SetNodeStateRequest"> & {
+  /**
+   * @generated from field: uint64 node = 1;
+   */
+  node: bigint;
+
+  /**
+   * @generated from field: highwater.v1.NodeState state = 2;
+   */
+  state: NodeState;
+};
+
+/**
+ * Describes the message highwater.v1.SetNodeStateRequest.
+ * Use `create(SetNodeStateRequestSchema)` to create a new message.
+ */
+export const SetNodeStateRequestSchema: GenMessage<SetNodeStateRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 49);
+
+/**
+ * @generated from message highwater.v1.SetNodeStateResponse
+ */
+export type SetNodeStateResponse = Message<"highwater.v1.SetNodeStateResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.SetNodeStateResponse.
+ * Use `create(SetNodeStateResponseSchema)` to create a new message.
+ */
+export const SetNodeStateResponseSchema: GenMessage<SetNodeStateResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 50);
+
+/**
+ * @generated from message highwater.v1.ReplaceNodeRequest
+ */
+export type ReplaceNodeRequest = Message<"highwater.v1.ReplaceNodeRequest"> & {
+  /**
+   * The node to empty and remove. It may already be lost.
+   *
+   * @generated from field: uint64 node = 1;
+   */
+  node: bigint;
+
+  /**
+   * The node that takes over its replicas.
+   *
+   * @generated from field: uint64 by = 2;
+   */
+  by: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.ReplaceNodeRequest.
+ * Use `create(ReplaceNodeRequestSchema)` to create a new message.
+ */
+export const ReplaceNodeRequestSchema: GenMessage<ReplaceNodeRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 51);
+
+/**
+ * @generated from message highwater.v1.ReplaceNodeResponse
+ */
+export type ReplaceNodeResponse = Message<"highwater.v1.ReplaceNodeResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ReplaceNodeResponse.
+ * Use `create(ReplaceNodeResponseSchema)` to create a new message.
+ */
+export const ReplaceNodeResponseSchema: GenMessage<ReplaceNodeResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 52);
+
+/**
+ * @generated from message highwater.v1.RemoveNodeRequest
+ */
+export type RemoveNodeRequest = Message<"highwater.v1.RemoveNodeRequest"> & {
+  /**
+   * @generated from field: uint64 node = 1;
+   */
+  node: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.RemoveNodeRequest.
+ * Use `create(RemoveNodeRequestSchema)` to create a new message.
+ */
+export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 53);
+
+/**
+ * @generated from message highwater.v1.RemoveNodeResponse
+ */
+export type RemoveNodeResponse = Message<"highwater.v1.RemoveNodeResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.RemoveNodeResponse.
+ * Use `create(RemoveNodeResponseSchema)` to create a new message.
+ */
+export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 54);
+
+/**
+ * @generated from message highwater.v1.BalanceRequest
+ */
+export type BalanceRequest = Message<"highwater.v1.BalanceRequest"> & {
+  /**
+   * Return the planned moves without starting them.
+   *
+   * @generated from field: bool validate_only = 1;
+   */
+  validateOnly: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.BalanceRequest.
+ * Use `create(BalanceRequestSchema)` to create a new message.
+ */
+export const BalanceRequestSchema: GenMessage<BalanceRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 55);
+
+/**
+ * @generated from message highwater.v1.BalanceResponse
+ */
+export type BalanceResponse = Message<"highwater.v1.BalanceResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.PlannedMove moves = 1;
+   */
+  moves: PlannedMove[];
+};
+
+/**
+ * Describes the message highwater.v1.BalanceResponse.
+ * Use `create(BalanceResponseSchema)` to create a new message.
+ */
+export const BalanceResponseSchema: GenMessage<BalanceResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 56);
+
+/**
+ * A step of the plan.
+ *
+ * @generated from message highwater.v1.PlannedMove
+ */
+export type PlannedMove = Message<"highwater.v1.PlannedMove"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: repeated uint64 from = 3;
+   */
+  from: bigint[];
+
+  /**
+   * If these are the same nodes in another order, only the preferred leader changes.
+   *
+   * @generated from field: repeated uint64 to = 4;
+   */
+  to: bigint[];
+};
+
+/**
+ * Describes the message highwater.v1.PlannedMove.
+ * Use `create(PlannedMoveSchema)` to create a new message.
+ */
+export const PlannedMoveSchema: GenMessage<PlannedMove> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 57);
+
+/**
+ * @generated from message highwater.v1.TransferLeaderRequest
+ */
+export type TransferLeaderRequest = Message<"highwater.v1.TransferLeaderRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * The new leader, which must have a replica. It also becomes the preferred leader.
+   *
+   * @generated from field: uint64 to = 3;
+   */
+  to: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.TransferLeaderRequest.
+ * Use `create(TransferLeaderRequestSchema)` to create a new message.
+ */
+export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 58);
+
+/**
+ * @generated from message highwater.v1.TransferLeaderResponse
+ */
+export type TransferLeaderResponse = Message<"highwater.v1.TransferLeaderResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.TransferLeaderResponse.
+ * Use `create(TransferLeaderResponseSchema)` to create a new message.
+ */
+export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 59);
+
+/**
+ * @generated from message highwater.v1.MoveReplicasRequest
+ */
+export type MoveReplicasRequest = Message<"highwater.v1.MoveReplicasRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: repeated uint64 replicas = 3;
+   */
+  replicas: bigint[];
+};
+
+/**
+ * Describes the message highwater.v1.MoveReplicasRequest.
+ * Use `create(MoveReplicasRequestSchema)` to create a new message.
+ */
+export const MoveReplicasRequestSchema: GenMessage<MoveReplicasRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 60);
+
+/**
+ * @generated from message highwater.v1.MoveReplicasResponse
+ */
+export type MoveReplicasResponse = Message<"highwater.v1.MoveReplicasResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.MoveReplicasResponse.
+ * Use `create(MoveReplicasResponseSchema)` to create a new message.
+ */
+export const MoveReplicasResponseSchema: GenMessage<MoveReplicasResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 61);
+
+/**
+ * @generated from message highwater.v1.CancelMoveRequest
+ */
+export type CancelMoveRequest = Message<"highwater.v1.CancelMoveRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+};
+
+/**
+ * Describes the message highwater.v1.CancelMoveRequest.
+ * Use `create(CancelMoveRequestSchema)` to create a new message.
+ */
+export const CancelMoveRequestSchema: GenMessage<CancelMoveRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 62);
+
+/**
+ * @generated from message highwater.v1.CancelMoveResponse
+ */
+export type CancelMoveResponse = Message<"highwater.v1.CancelMoveResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.CancelMoveResponse.
+ * Use `create(CancelMoveResponseSchema)` to create a new message.
+ */
+export const CancelMoveResponseSchema: GenMessage<CancelMoveResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 63);
+
+/**
+ * @generated from message highwater.v1.NodeUsageRequest
+ */
+export type NodeUsageRequest = Message<"highwater.v1.NodeUsageRequest"> & {
+  /**
+   * The node to describe. Absent: the node that answers.
+   *
+   * @generated from field: optional uint64 node = 1;
+   */
+  node?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.NodeUsageRequest.
+ * Use `create(NodeUsageRequestSchema)` to create a new message.
+ */
+export const NodeUsageRequestSchema: GenMessage<NodeUsageRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 64);
+
+/**
+ * @generated from message highwater.v1.NodeUsageResponse
+ */
+export type NodeUsageResponse = Message<"highwater.v1.NodeUsageResponse"> & {
+  /**
+   * @generated from field: uint64 node = 1;
+   */
+  node: bigint;
+
+  /**
+   * CPU time since the start of the process, user and system, in seconds.
+   *
+   * @generated from field: double cpu_seconds = 2;
+   */
+  cpuSeconds: number;
+
+  /**
+   * @generated from field: uint64 rss_bytes = 3;
+   */
+  rssBytes: bigint;
+
+  /**
+   * @generated from field: uint64 rss_peak_bytes = 4;
+   */
+  rssPeakBytes: bigint;
+
+  /**
+   * Time since the start of the process, in seconds.
+   *
+   * @generated from field: double uptime_seconds = 5;
+   */
+  uptimeSeconds: number;
+
+  /**
+   * @generated from field: uint64 data_free_bytes = 6;
+   */
+  dataFreeBytes: bigint;
+
+  /**
+   * A name that identifies the process, generated at its start. Nodes in the same process share its CPU time and
+   * memory.
+   *
+   * @generated from field: string process = 7;
+   */
+  process: string;
+};
+
+/**
+ * Describes the message highwater.v1.NodeUsageResponse.
+ * Use `create(NodeUsageResponseSchema)` to create a new message.
+ */
+export const NodeUsageResponseSchema: GenMessage<NodeUsageResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 65);
+
+/**
+ * @generated from message highwater.v1.Token
+ */
+export type Token = Message<"highwater.v1.Token"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The user who logs in with it.
+   *
+   * @generated from field: string user = 2;
+   */
+  user: string;
+
+  /**
+   * The expiry time, in milliseconds since 1970; absent if it never expires.
+   *
+   * @generated from field: optional int64 expires_at_ms = 3;
+   */
+  expiresAtMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.Token.
+ * Use `create(TokenSchema)` to create a new message.
+ */
+export const TokenSchema: GenMessage<Token> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 66);
+
+/**
+ * @generated from message highwater.v1.CreateTokenRequest
+ */
+export type CreateTokenRequest = Message<"highwater.v1.CreateTokenRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string user = 2;
+   */
+  user: string;
+
+  /**
+   * The time until it expires, in milliseconds; missing if it never does.
+   *
+   * @generated from field: optional int64 lifetime_ms = 3;
+   */
+  lifetimeMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.CreateTokenRequest.
+ * Use `create(CreateTokenRequestSchema)` to create a new message.
+ */
+export const CreateTokenRequestSchema: GenMessage<CreateTokenRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 67);
+
+/**
+ * @generated from message highwater.v1.CreateTokenResponse
+ */
+export type CreateTokenResponse = Message<"highwater.v1.CreateTokenResponse"> & {
+  /**
+   * The token, which the cluster does not keep.
+   *
+   * @generated from field: string secret = 1;
+   */
+  secret: string;
+};
+
+/**
+ * Describes the message highwater.v1.CreateTokenResponse.
+ * Use `create(CreateTokenResponseSchema)` to create a new message.
+ */
+export const CreateTokenResponseSchema: GenMessage<CreateTokenResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 68);
+
+/**
+ * @generated from message highwater.v1.DeleteTokenRequest
+ */
+export type DeleteTokenRequest = Message<"highwater.v1.DeleteTokenRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteTokenRequest.
+ * Use `create(DeleteTokenRequestSchema)` to create a new message.
+ */
+export const DeleteTokenRequestSchema: GenMessage<DeleteTokenRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 69);
+
+/**
+ * @generated from message highwater.v1.DeleteTokenResponse
+ */
+export type DeleteTokenResponse = Message<"highwater.v1.DeleteTokenResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteTokenResponse.
+ * Use `create(DeleteTokenResponseSchema)` to create a new message.
+ */
+export const DeleteTokenResponseSchema: GenMessage<DeleteTokenResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 70);
+
+/**
+ * @generated from message highwater.v1.ListTokensRequest
+ */
+export type ListTokensRequest = Message<"highwater.v1.ListTokensRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListTokensRequest.
+ * Use `create(ListTokensRequestSchema)` to create a new message.
+ */
+export const ListTokensRequestSchema: GenMessage<ListTokensRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 71);
+
+/**
+ * @generated from message highwater.v1.ListTokensResponse
+ */
+export type ListTokensResponse = Message<"highwater.v1.ListTokensResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.Token tokens = 1;
+   */
+  tokens: Token[];
+};
+
+/**
+ * Describes the message highwater.v1.ListTokensResponse.
+ * Use `create(ListTokensResponseSchema)` to create a new message.
+ */
+export const ListTokensResponseSchema: GenMessage<ListTokensResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 72);
+
+/**
+ * @generated from message highwater.v1.AccessKey
+ */
+export type AccessKey = Message<"highwater.v1.AccessKey"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The user who logs in with it.
+   *
+   * @generated from field: string user = 2;
+   */
+  user: string;
+
+  /**
+   * The value for AWS_ACCESS_KEY_ID.
+   *
+   * @generated from field: string id = 3;
+   */
+  id: string;
+
+  /**
+   * The expiry time, in milliseconds since 1970; absent if it never expires.
+   *
+   * @generated from field: optional int64 expires_at_ms = 4;
+   */
+  expiresAtMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.AccessKey.
+ * Use `create(AccessKeySchema)` to create a new message.
+ */
+export const AccessKeySchema: GenMessage<AccessKey> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 73);
+
+/**
+ * @generated from message highwater.v1.CreateAccessKeyRequest
+ */
+export type CreateAccessKeyRequest = Message<"highwater.v1.CreateAccessKeyRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string user = 2;
+   */
+  user: string;
+
+  /**
+   * The time until it expires, in milliseconds; absent if it never does.
+   *
+   * @generated from field: optional int64 lifetime_ms = 3;
+   */
+  lifetimeMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.CreateAccessKeyRequest.
+ * Use `create(CreateAccessKeyRequestSchema)` to create a new message.
+ */
+export const CreateAccessKeyRequestSchema: GenMessage<CreateAccessKeyRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 74);
+
+/**
+ * @generated from message highwater.v1.CreateAccessKeyResponse
+ */
+export type CreateAccessKeyResponse = Message<"highwater.v1.CreateAccessKeyResponse"> & {
+  /**
+   * The value for AWS_ACCESS_KEY_ID.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The value for AWS_SECRET_ACCESS_KEY, which no other call returns.
+   *
+   * @generated from field: string secret = 2;
+   */
+  secret: string;
+};
+
+/**
+ * Describes the message highwater.v1.CreateAccessKeyResponse.
+ * Use `create(CreateAccessKeyResponseSchema)` to create a new message.
+ */
+export const CreateAccessKeyResponseSchema: GenMessage<CreateAccessKeyResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 75);
+
+/**
+ * @generated from message highwater.v1.DeleteAccessKeyRequest
+ */
+export type DeleteAccessKeyRequest = Message<"highwater.v1.DeleteAccessKeyRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteAccessKeyRequest.
+ * Use `create(DeleteAccessKeyRequestSchema)` to create a new message.
+ */
+export const DeleteAccessKeyRequestSchema: GenMessage<DeleteAccessKeyRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 76);
+
+/**
+ * @generated from message highwater.v1.DeleteAccessKeyResponse
+ */
+export type DeleteAccessKeyResponse = Message<"highwater.v1.DeleteAccessKeyResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteAccessKeyResponse.
+ * Use `create(DeleteAccessKeyResponseSchema)` to create a new message.
+ */
+export const DeleteAccessKeyResponseSchema: GenMessage<DeleteAccessKeyResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 77);
+
+/**
+ * @generated from message highwater.v1.ListAccessKeysRequest
+ */
+export type ListAccessKeysRequest = Message<"highwater.v1.ListAccessKeysRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListAccessKeysRequest.
+ * Use `create(ListAccessKeysRequestSchema)` to create a new message.
+ */
+export const ListAccessKeysRequestSchema: GenMessage<ListAccessKeysRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 78);
+
+/**
+ * @generated from message highwater.v1.ListAccessKeysResponse
+ */
+export type ListAccessKeysResponse = Message<"highwater.v1.ListAccessKeysResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.AccessKey keys = 1;
+   */
+  keys: AccessKey[];
+};
+
+/**
+ * Describes the message highwater.v1.ListAccessKeysResponse.
+ * Use `create(ListAccessKeysResponseSchema)` to create a new message.
+ */
+export const ListAccessKeysResponseSchema: GenMessage<ListAccessKeysResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 79);
+
+/**
+ * The clients that share a quota. A missing part stands for all clients; an empty one is the default, which applies to
+ * each client separately.
+ *
+ * @generated from message highwater.v1.QuotaEntity
+ */
+export type QuotaEntity = Message<"highwater.v1.QuotaEntity"> & {
+  /**
+   * @generated from field: optional string user = 1;
+   */
+  user?: string | undefined;
+
+  /**
+   * @generated from field: optional string client_id = 2;
+   */
+  clientId?: string | undefined;
+
+  /**
+   * An IP address, which cannot be combined with a user or a client.
+   *
+   * @generated from field: optional string ip = 3;
+   */
+  ip?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.QuotaEntity.
+ * Use `create(QuotaEntitySchema)` to create a new message.
+ */
+export const QuotaEntitySchema: GenMessage<QuotaEntity> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 80);
+
+/**
+ * @generated from message highwater.v1.Quota
+ */
+export type Quota = Message<"highwater.v1.Quota"> & {
+  /**
+   * @generated from field: highwater.v1.QuotaEntity entity = 1;
+   */
+  entity?: QuotaEntity | undefined;
+
+  /**
+   * By name: "producer_byte_rate", "consumer_byte_rate", "request_rate" or "connection_creation_rate".
+   *
+   * @generated from field: map<string, uint64> limits = 2;
+   */
+  limits: { [key: string]: bigint };
+};
+
+/**
+ * Describes the message highwater.v1.Quota.
+ * Use `create(QuotaSchema)` to create a new message.
+ */
+export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 81);
+
+/**
+ * @generated from message highwater.v1.AlterQuotaRequest
+ */
+export type AlterQuotaRequest = Message<"highwater.v1.AlterQuotaRequest"> & {
+  /**
+   * @generated from field: highwater.v1.QuotaEntity entity = 1;
+   */
+  entity?: QuotaEntity | undefined;
+
+  /**
+   * @generated from field: map<string, uint64> set = 2;
+   */
+  set: { [key: string]: bigint };
+
+  /**
+   * The names of the limits to remove.
+   *
+   * @generated from field: repeated string unset = 3;
+   */
+  unset: string[];
+};
+
+/**
+ * Describes the message highwater.v1.AlterQuotaRequest.
+ * Use `create(AlterQuotaRequestSchema)` to create a new message.
+ */
+export const AlterQuotaRequestSchema: GenMessage<AlterQuotaRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 82);
+
+/**
+ * @generated from message highwater.v1.AlterQuotaResponse
+ */
+export type AlterQuotaResponse = Message<"highwater.v1.AlterQuotaResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.AlterQuotaResponse.
+ * Use `create(AlterQuotaResponseSchema)` to create a new message.
+ */
+export const AlterQuotaResponseSchema: GenMessage<AlterQuotaResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 83);
+
+/**
+ * @generated from message highwater.v1.ListQuotasRequest
+ */
+export type ListQuotasRequest = Message<"highwater.v1.ListQuotasRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListQuotasRequest.
+ * Use `create(ListQuotasRequestSchema)` to create a new message.
+ */
+export const ListQuotasRequestSchema: GenMessage<ListQuotasRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 84);
+
+/**
+ * @generated from message highwater.v1.ListQuotasResponse
+ */
+export type ListQuotasResponse = Message<"highwater.v1.ListQuotasResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.Quota quotas = 1;
+   */
+  quotas: Quota[];
+};
+
+/**
+ * Describes the message highwater.v1.ListQuotasResponse.
+ * Use `create(ListQuotasResponseSchema)` to create a new message.
+ */
+export const ListQuotasResponseSchema: GenMessage<ListQuotasResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 85);
+
+/**
+ * @generated from message highwater.v1.ListTransactionsRequest
+ */
+export type ListTransactionsRequest = Message<"highwater.v1.ListTransactionsRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListTransactionsRequest.
+ * Use `create(ListTransactionsRequestSchema)` to create a new message.
+ */
+export const ListTransactionsRequestSchema: GenMessage<ListTransactionsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 86);
+
+/**
+ * @generated from message highwater.v1.ListTransactionsResponse
+ */
+export type ListTransactionsResponse = Message<"highwater.v1.ListTransactionsResponse"> & {
+  /**
+   * Oldest first.
+   *
+   * @generated from field: repeated highwater.v1.Transaction transactions = 1;
+   */
+  transactions: Transaction[];
+};
+
+/**
+ * Describes the message highwater.v1.ListTransactionsResponse.
+ * Use `create(ListTransactionsResponseSchema)` to create a new message.
+ */
+export const ListTransactionsResponseSchema: GenMessage<ListTransactionsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 87);
+
+/**
+ * @generated from message highwater.v1.DescribeTransactionRequest
+ */
+export type DescribeTransactionRequest = Message<"highwater.v1.DescribeTransactionRequest"> & {
+  /**
+   * @generated from field: string transactional_id = 1;
+   */
+  transactionalId: string;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeTransactionRequest.
+ * Use `create(DescribeTransactionRequestSchema)` to create a new message.
+ */
+export const DescribeTransactionRequestSchema: GenMessage<DescribeTransactionRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 88);
+
+/**
+ * @generated from message highwater.v1.DescribeTransactionResponse
+ */
+export type DescribeTransactionResponse = Message<"highwater.v1.DescribeTransactionResponse"> & {
+  /**
+   * @generated from field: highwater.v1.Transaction transaction = 1;
+   */
+  transaction?: Transaction | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeTransactionResponse.
+ * Use `create(DescribeTransactionResponseSchema)` to create a new message.
+ */
+export const DescribeTransactionResponseSchema: GenMessage<DescribeTransactionResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 89);
+
+/**
+ * @generated from message highwater.v1.AbortTransactionRequest
+ */
+export type AbortTransactionRequest = Message<"highwater.v1.AbortTransactionRequest"> & {
+  /**
+   * @generated from field: string transactional_id = 1;
+   */
+  transactionalId: string;
+};
+
+/**
+ * Describes the message highwater.v1.AbortTransactionRequest.
+ * Use `create(AbortTransactionRequestSchema)` to create a new message.
+ */
+export const AbortTransactionRequestSchema: GenMessage<AbortTransactionRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 90);
+
+/**
+ * @generated from message highwater.v1.AbortTransactionResponse
+ */
+export type AbortTransactionResponse = Message<"highwater.v1.AbortTransactionResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.AbortTransactionResponse.
+ * Use `create(AbortTransactionResponseSchema)` to create a new message.
+ */
+export const AbortTransactionResponseSchema: GenMessage<AbortTransactionResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 91);
+
+/**
+ * @generated from message highwater.v1.Transaction
+ */
+export type Transaction = Message<"highwater.v1.Transaction"> & {
+  /**
+   * @generated from field: string transactional_id = 1;
+   */
+  transactionalId: string;
+
+  /**
+   * As Kafka names it: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort.
+   *
+   * @generated from field: string state = 2;
+   */
+  state: string;
+
+  /**
+   * @generated from field: int64 producer_id = 3;
+   */
+  producerId: bigint;
+
+  /**
+   * @generated from field: int32 producer_epoch = 4;
+   */
+  producerEpoch: number;
+
+  /**
+   * When it began, in milliseconds since 1970.
+   *
+   * @generated from field: int64 began_at_ms = 5;
+   */
+  beganAtMs: bigint;
+
+  /**
+   * @generated from field: uint64 timeout_ms = 6;
+   */
+  timeoutMs: bigint;
+
+  /**
+   * The partitions in which it has not ended.
+   *
+   * @generated from field: repeated highwater.v1.TransactionPartition partitions = 7;
+   */
+  partitions: TransactionPartition[];
+};
+
+/**
+ * Describes the message highwater.v1.Transaction.
+ * Use `create(TransactionSchema)` to create a new message.
+ */
+export const TransactionSchema: GenMessage<Transaction> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 92);
+
+/**
+ * @generated from message highwater.v1.TransactionPartition
+ */
+export type TransactionPartition = Message<"highwater.v1.TransactionPartition"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+};
+
+/**
+ * Describes the message highwater.v1.TransactionPartition.
+ * Use `create(TransactionPartitionSchema)` to create a new message.
+ */
+export const TransactionPartitionSchema: GenMessage<TransactionPartition> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 93);
+
+/**
+ * A webhook, without its secret and the values of its headers.
+ *
+ * @generated from message highwater.v1.Webhook
+ */
+export type Webhook = Message<"highwater.v1.Webhook"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string topic = 2;
+   */
+  topic: string;
+
+  /**
+   * Its queue group.
+   *
+   * @generated from field: string group = 3;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string url = 4;
+   */
+  url: string;
+
+  /**
+   * The maximum number of concurrent calls.
+   *
+   * @generated from field: uint32 parallel = 5;
+   */
+  parallel: number;
+
+  /**
+   * @generated from field: uint64 timeout_ms = 6;
+   */
+  timeoutMs: bigint;
+
+  /**
+   * The names of the headers that it adds to each call, in lower case.
+   *
+   * @generated from field: repeated string header_names = 7;
+   */
+  headerNames: string[];
+
+  /**
+   * After a rotation: the time until which calls are also signed with an earlier secret.
+   *
+   * @generated from field: optional int64 overlap_until_ms = 8;
+   */
+  overlapUntilMs?: bigint | undefined;
+
+  /**
+   * The SNS topic, if the webhook is one of its subscriptions. That decides about retries, and ends with the webhook.
+   *
+   * @generated from field: optional string sns_topic = 9;
+   */
+  snsTopic?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.Webhook.
+ * Use `create(WebhookSchema)` to create a new message.
+ */
+export const WebhookSchema: GenMessage<Webhook> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 94);
+
+/**
+ * The queue group of a webhook, over all partitions.
+ *
+ * @generated from message highwater.v1.WebhookQueue
+ */
+export type WebhookQueue = Message<"highwater.v1.WebhookQueue"> & {
+  /**
+   * The messages that are neither done nor dead.
+   *
+   * @generated from field: uint64 backlog = 1;
+   */
+  backlog: bigint;
+
+  /**
+   * @generated from field: uint64 dead = 2;
+   */
+  dead: bigint;
+
+  /**
+   * @generated from field: uint64 acked = 3;
+   */
+  acked: bigint;
+
+  /**
+   * The number of failed calls after which a message is dead.
+   *
+   * @generated from field: uint32 attempts_max = 4;
+   */
+  attemptsMax: number;
+
+  /**
+   * The average time from the first to the last of those calls, in milliseconds.
+   *
+   * @generated from field: uint64 retry_period_ms = 5;
+   */
+  retryPeriodMs: bigint;
+
+  /**
+   * The reason, while the group is paused in any partition.
+   *
+   * @generated from field: optional string paused = 6;
+   */
+  paused?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.WebhookQueue.
+ * Use `create(WebhookQueueSchema)` to create a new message.
+ */
+export const WebhookQueueSchema: GenMessage<WebhookQueue> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 95);
+
+/**
+ * A call that has ended.
+ *
+ * @generated from message highwater.v1.WebhookCall
+ */
+export type WebhookCall = Message<"highwater.v1.WebhookCall"> & {
+  /**
+   * The value of the header webhook-id.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The start, in milliseconds since 1970-01-01 UTC.
+   *
+   * @generated from field: int64 at_ms = 2;
+   */
+  atMs: bigint;
+
+  /**
+   * @generated from field: uint64 duration_ms = 3;
+   */
+  durationMs: bigint;
+
+  /**
+   * The message, and the number of the attempt from 1. Absent in a test call.
+   *
+   * @generated from field: optional uint32 partition = 4;
+   */
+  partition?: number | undefined;
+
+  /**
+   * @generated from field: optional int64 offset = 5;
+   */
+  offset?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint32 attempt = 6;
+   */
+  attempt?: number | undefined;
+
+  /**
+   * The HTTP status; absent if there was no response.
+   *
+   * @generated from field: optional uint32 status = 7;
+   */
+  status?: number | undefined;
+
+  /**
+   * Why the call failed; absent if it succeeded.
+   *
+   * @generated from field: optional string error = 8;
+   */
+  error?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.WebhookCall.
+ * Use `create(WebhookCallSchema)` to create a new message.
+ */
+export const WebhookCallSchema: GenMessage<WebhookCall> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 96);
+
+/**
+ * @generated from message highwater.v1.WebhookHeaders
+ */
+export type WebhookHeaders = Message<"highwater.v1.WebhookHeaders"> & {
+  /**
+   * By name.
+   *
+   * @generated from field: map<string, string> values = 1;
+   */
+  values: { [key: string]: string };
+};
+
+/**
+ * Describes the message highwater.v1.WebhookHeaders.
+ * Use `create(WebhookHeadersSchema)` to create a new message.
+ */
+export const WebhookHeadersSchema: GenMessage<WebhookHeaders> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 97);
+
+/**
+ * @generated from message highwater.v1.SetWebhookRequest
+ */
+export type SetWebhookRequest = Message<"highwater.v1.SetWebhookRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string topic = 2;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string url = 3;
+   */
+  url: string;
+
+  /**
+   * Absent: the name of the webhook. A group that does not exist is created, and retries for about three days.
+   *
+   * @generated from field: optional string group = 4;
+   */
+  group?: string | undefined;
+
+  /**
+   * "whsec_" and 24 to 64 bytes in base64. Absent: the current secret, or a new one.
+   *
+   * @generated from field: optional string secret = 5;
+   */
+  secret?: string | undefined;
+
+  /**
+   * From 1 to 256. Absent: 8.
+   *
+   * @generated from field: optional uint32 parallel = 6;
+   */
+  parallel?: number | undefined;
+
+  /**
+   * From 100 ms to 15 minutes. Absent: 15 s.
+   *
+   * @generated from field: optional uint64 timeout_ms = 7;
+   */
+  timeoutMs?: bigint | undefined;
+
+  /**
+   * A new group skips the messages that are already in the topic.
+   *
+   * @generated from field: bool from_end = 8;
+   */
+  fromEnd: boolean;
+
+  /**
+   * Headers for each call, such as Authorization. Their values are never returned. Absent: the current ones.
+   *
+   * @generated from field: highwater.v1.WebhookHeaders headers = 9;
+   */
+  headers?: WebhookHeaders | undefined;
+
+  /**
+   * Fail if the webhook exists, or if `from_end` is set and an existing group has a backlog.
+   *
+   * @generated from field: bool must_be_new = 10;
+   */
+  mustBeNew: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.SetWebhookRequest.
+ * Use `create(SetWebhookRequestSchema)` to create a new message.
+ */
+export const SetWebhookRequestSchema: GenMessage<SetWebhookRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 98);
+
+/**
+ * @generated from message highwater.v1.SetWebhookResponse
+ */
+export type SetWebhookResponse = Message<"highwater.v1.SetWebhookResponse"> & {
+  /**
+   * @generated from field: highwater.v1.Webhook webhook = 1;
+   */
+  webhook?: Webhook | undefined;
+
+  /**
+   * The queue group just before the webhook was set; the webhook sends its backlog.
+   *
+   * @generated from field: highwater.v1.WebhookQueue queue = 2;
+   */
+  queue?: WebhookQueue | undefined;
+
+  /**
+   * @generated from field: bool is_new = 3;
+   */
+  isNew: boolean;
+
+  /**
+   * @generated from field: bool is_group_new = 4;
+   */
+  isGroupNew: boolean;
+
+  /**
+   * Only if this request generated it.
+   *
+   * @generated from field: optional string secret = 5;
+   */
+  secret?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.SetWebhookResponse.
+ * Use `create(SetWebhookResponseSchema)` to create a new message.
+ */
+export const SetWebhookResponseSchema: GenMessage<SetWebhookResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 99);
+
+/**
+ * @generated from message highwater.v1.DeleteWebhookRequest
+ */
+export type DeleteWebhookRequest = Message<"highwater.v1.DeleteWebhookRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteWebhookRequest.
+ * Use `create(DeleteWebhookRequestSchema)` to create a new message.
+ */
+export const DeleteWebhookRequestSchema: GenMessage<DeleteWebhookRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 100);
+
+/**
+ * @generated from message highwater.v1.DeleteWebhookResponse
+ */
+export type DeleteWebhookResponse = Message<"highwater.v1.DeleteWebhookResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteWebhookResponse.
+ * Use `create(DeleteWebhookResponseSchema)` to create a new message.
+ */
+export const DeleteWebhookResponseSchema: GenMessage<DeleteWebhookResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 101);
+
+/**
+ * @generated from message highwater.v1.ListWebhooksRequest
+ */
+export type ListWebhooksRequest = Message<"highwater.v1.ListWebhooksRequest"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ListWebhooksRequest.
+ * Use `create(ListWebhooksRequestSchema)` to create a new message.
+ */
+export const ListWebhooksRequestSchema: GenMessage<ListWebhooksRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 102);
+
+/**
+ * @generated from message highwater.v1.ListWebhooksResponse
+ */
+export type ListWebhooksResponse = Message<"highwater.v1.ListWebhooksResponse"> & {
+  /**
+   * Sorted by name.
+   *
+   * @generated from field: repeated highwater.v1.Webhook webhooks = 1;
+   */
+  webhooks: Webhook[];
+};
+
+/**
+ * Describes the message highwater.v1.ListWebhooksResponse.
+ * Use `create(ListWebhooksResponseSchema)` to create a new message.
+ */
+export const ListWebhooksResponseSchema: GenMessage<ListWebhooksResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 103);
+
+/**
+ * @generated from message highwater.v1.DescribeWebhookRequest
+ */
+export type DescribeWebhookRequest = Message<"highwater.v1.DescribeWebhookRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeWebhookRequest.
+ * Use `create(DescribeWebhookRequestSchema)` to create a new message.
+ */
+export const DescribeWebhookRequestSchema: GenMessage<DescribeWebhookRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 104);
+
+/**
+ * @generated from message highwater.v1.DescribeWebhookResponse
+ */
+export type DescribeWebhookResponse = Message<"highwater.v1.DescribeWebhookResponse"> & {
+  /**
+   * @generated from field: highwater.v1.Webhook webhook = 1;
+   */
+  webhook?: Webhook | undefined;
+
+  /**
+   * Absent while a partition has no leader, or does not have the group.
+   *
+   * @generated from field: highwater.v1.WebhookQueue queue = 2;
+   */
+  queue?: WebhookQueue | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeWebhookResponse.
+ * Use `create(DescribeWebhookResponseSchema)` to create a new message.
+ */
+export const DescribeWebhookResponseSchema: GenMessage<DescribeWebhookResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 105);
+
+/**
+ * @generated from message highwater.v1.ListWebhookCallsRequest
+ */
+export type ListWebhookCallsRequest = Message<"highwater.v1.ListWebhookCallsRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.ListWebhookCallsRequest.
+ * Use `create(ListWebhookCallsRequestSchema)` to create a new message.
+ */
+export const ListWebhookCallsRequestSchema: GenMessage<ListWebhookCallsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 106);
+
+/**
+ * @generated from message highwater.v1.ListWebhookCallsResponse
+ */
+export type ListWebhookCallsResponse = Message<"highwater.v1.ListWebhookCallsResponse"> & {
+  /**
+   * Up to 50, the one that ended last first. The list begins again when another node runs the webhook.
+   *
+   * @generated from field: repeated highwater.v1.WebhookCall calls = 1;
+   */
+  calls: WebhookCall[];
+};
+
+/**
+ * Describes the message highwater.v1.ListWebhookCallsResponse.
+ * Use `create(ListWebhookCallsResponseSchema)` to create a new message.
+ */
+export const ListWebhookCallsResponseSchema: GenMessage<ListWebhookCallsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 107);
+
+/**
+ * @generated from message highwater.v1.TestWebhookRequest
+ */
+export type TestWebhookRequest = Message<"highwater.v1.TestWebhookRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.TestWebhookRequest.
+ * Use `create(TestWebhookRequestSchema)` to create a new message.
+ */
+export const TestWebhookRequestSchema: GenMessage<TestWebhookRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 108);
+
+/**
+ * @generated from message highwater.v1.TestWebhookResponse
+ */
+export type TestWebhookResponse = Message<"highwater.v1.TestWebhookResponse"> & {
+  /**
+   * @generated from field: highwater.v1.WebhookCall call = 1;
+   */
+  call?: WebhookCall | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.TestWebhookResponse.
+ * Use `create(TestWebhookResponseSchema)` to create a new message.
+ */
+export const TestWebhookResponseSchema: GenMessage<TestWebhookResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 109);
+
+/**
+ * @generated from message highwater.v1.RotateWebhookSecretRequest
+ */
+export type RotateWebhookSecretRequest = Message<"highwater.v1.RotateWebhookSecretRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * As in SetWebhookRequest. Absent: a new one is generated.
+   *
+   * @generated from field: optional string secret = 2;
+   */
+  secret?: string | undefined;
+
+  /**
+   * How long earlier secrets still sign, in milliseconds, at most 30 days. Absent: 24 hours.
+   *
+   * @generated from field: optional uint64 overlap_ms = 3;
+   */
+  overlapMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.RotateWebhookSecretRequest.
+ * Use `create(RotateWebhookSecretRequestSchema)` to create a new message.
+ */
+export const RotateWebhookSecretRequestSchema: GenMessage<RotateWebhookSecretRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 110);
+
+/**
+ * @generated from message highwater.v1.RotateWebhookSecretResponse
+ */
+export type RotateWebhookSecretResponse = Message<"highwater.v1.RotateWebhookSecretResponse"> & {
+  /**
+   * @generated from field: highwater.v1.Webhook webhook = 1;
+   */
+  webhook?: Webhook | undefined;
+
+  /**
+   * Only if this request generated it.
+   *
+   * @generated from field: optional string secret = 2;
+   */
+  secret?: string | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.RotateWebhookSecretResponse.
+ * Use `create(RotateWebhookSecretResponseSchema)` to create a new message.
+ */
+export const RotateWebhookSecretResponseSchema: GenMessage<RotateWebhookSecretResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_admin, 111);
+
+/**
+ * @generated from enum highwater.v1.ResourceKind
+ */
+export enum ResourceKind {
+  /**
+   * @generated from enum value: RESOURCE_KIND_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: RESOURCE_KIND_TOPIC = 2;
+   */
+  TOPIC = 2,
+
+  /**
+   * A consumer group or a queue group.
+   *
+   * @generated from enum value: RESOURCE_KIND_GROUP = 3;
+   */
+  GROUP = 3,
+
+  /**
+   * @generated from enum value: RESOURCE_KIND_CLUSTER = 4;
+   */
+  CLUSTER = 4,
+
+  /**
+   * @generated from enum value: RESOURCE_KIND_TRANSACTIONAL_ID = 5;
+   */
+  TRANSACTIONAL_ID = 5,
+}
+
+/**
+ * Describes the enum highwater.v1.ResourceKind.
+ */
+export const ResourceKindSchema: GenEnum<ResourceKind> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_admin, 0);
+
+/**
+ * @generated from enum highwater.v1.Operation
+ */
+export enum Operation {
+  /**
+   * @generated from enum value: OPERATION_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: OPERATION_ALL = 2;
+   */
+  ALL = 2,
+
+  /**
+   * @generated from enum value: OPERATION_READ = 3;
+   */
+  READ = 3,
+
+  /**
+   * @generated from enum value: OPERATION_WRITE = 4;
+   */
+  WRITE = 4,
+
+  /**
+   * @generated from enum value: OPERATION_CREATE = 5;
+   */
+  CREATE = 5,
+
+  /**
+   * @generated from enum value: OPERATION_DELETE = 6;
+   */
+  DELETE = 6,
+
+  /**
+   * @generated from enum value: OPERATION_ALTER = 7;
+   */
+  ALTER = 7,
+
+  /**
+   * @generated from enum value: OPERATION_DESCRIBE = 8;
+   */
+  DESCRIBE = 8,
+
+  /**
+   * @generated from enum value: OPERATION_CLUSTER_ACTION = 9;
+   */
+  CLUSTER_ACTION = 9,
+
+  /**
+   * @generated from enum value: OPERATION_DESCRIBE_CONFIGS = 10;
+   */
+  DESCRIBE_CONFIGS = 10,
+
+  /**
+   * @generated from enum value: OPERATION_ALTER_CONFIGS = 11;
+   */
+  ALTER_CONFIGS = 11,
+
+  /**
+   * @generated from enum value: OPERATION_IDEMPOTENT_WRITE = 12;
+   */
+  IDEMPOTENT_WRITE = 12,
+}
+
+/**
+ * Describes the enum highwater.v1.Operation.
+ */
+export const OperationSchema: GenEnum<Operation> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_admin, 1);
 
 /**
  * @generated from enum highwater.v1.ReplicaRole
@@ -496,19 +3071,136 @@ export enum ReplicaRole {
  * Describes the enum highwater.v1.ReplicaRole.
  */
 export const ReplicaRoleSchema: GenEnum<ReplicaRole> = /*@__PURE__*/
-  enumDesc(file_highwater_v1_admin, 0);
+  enumDesc(file_highwater_v1_admin, 2);
+
+/**
+ * @generated from enum highwater.v1.NodeState
+ */
+export enum NodeState {
+  /**
+   * @generated from enum value: NODE_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: NODE_STATE_ACTIVE = 1;
+   */
+  ACTIVE = 1,
+
+  /**
+   * The node keeps its replicas but leads none, so that it can be stopped without an interruption.
+   *
+   * @generated from enum value: NODE_STATE_DRAINING = 2;
+   */
+  DRAINING = 2,
+
+  /**
+   * The replicas of the node move to other nodes; the node is removed once none are left.
+   *
+   * @generated from enum value: NODE_STATE_DECOMMISSIONING = 3;
+   */
+  DECOMMISSIONING = 3,
+}
+
+/**
+ * Describes the enum highwater.v1.NodeState.
+ */
+export const NodeStateSchema: GenEnum<NodeState> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_admin, 3);
+
+/**
+ * @generated from enum highwater.v1.Severity
+ */
+export enum Severity {
+  /**
+   * @generated from enum value: SEVERITY_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * Something works, but with less redundancy or capacity than it should have.
+   *
+   * @generated from enum value: SEVERITY_WARNING = 1;
+   */
+  WARNING = 1,
+
+  /**
+   * Something does not work, or will stop working at the next failure.
+   *
+   * @generated from enum value: SEVERITY_CRITICAL = 2;
+   */
+  CRITICAL = 2,
+}
+
+/**
+ * Describes the enum highwater.v1.Severity.
+ */
+export const SeveritySchema: GenEnum<Severity> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_admin, 4);
 
 /**
  * @generated from service highwater.v1.AdminService
  */
 export const AdminService: GenService<{
   /**
+   * Creates a topic.
+   *
    * @generated from rpc highwater.v1.AdminService.CreateTopic
    */
   createTopic: {
     methodKind: "unary";
     input: typeof CreateTopicRequestSchema;
     output: typeof CreateTopicResponseSchema;
+  },
+  /**
+   * Deletes a topic with its records and its queues.
+   *
+   * @generated from rpc highwater.v1.AdminService.DeleteTopic
+   */
+  deleteTopic: {
+    methodKind: "unary";
+    input: typeof DeleteTopicRequestSchema;
+    output: typeof DeleteTopicResponseSchema;
+  },
+  /**
+   * Brings back a deleted topic with tiered storage, within its grace period.
+   *
+   * @generated from rpc highwater.v1.AdminService.RestoreTopic
+   */
+  restoreTopic: {
+    methodKind: "unary";
+    input: typeof RestoreTopicRequestSchema;
+    output: typeof RestoreTopicResponseSchema;
+  },
+  /**
+   * Lists the topics that can be restored, the last deleted one first.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListDeletedTopics
+   */
+  listDeletedTopics: {
+    methodKind: "unary";
+    input: typeof ListDeletedTopicsRequestSchema;
+    output: typeof ListDeletedTopicsResponseSchema;
+  },
+  /**
+   * Changes the settings of a topic, or adds partitions.
+   *
+   * @generated from rpc highwater.v1.AdminService.AlterTopic
+   */
+  alterTopic: {
+    methodKind: "unary";
+    input: typeof AlterTopicRequestSchema;
+    output: typeof AlterTopicResponseSchema;
+  },
+  /**
+   * Lists the topics that the client may see.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListTopics
+   */
+  listTopics: {
+    methodKind: "unary";
+    input: typeof ListTopicsRequestSchema;
+    output: typeof ListTopicsResponseSchema;
   },
   /**
    * Returns the partitions with their leaders, replicas and offsets, and the settings of the topic.
@@ -519,6 +3211,367 @@ export const AdminService: GenService<{
     methodKind: "unary";
     input: typeof DescribeTopicRequestSchema;
     output: typeof DescribeTopicResponseSchema;
+  },
+  /**
+   * Describes the cluster and its nodes.
+   *
+   * @generated from rpc highwater.v1.AdminService.DescribeCluster
+   */
+  describeCluster: {
+    methodKind: "unary";
+    input: typeof DescribeClusterRequestSchema;
+    output: typeof DescribeClusterResponseSchema;
+  },
+  /**
+   * Returns the CPU time, memory and disk space that a node uses.
+   *
+   * @generated from rpc highwater.v1.AdminService.NodeUsage
+   */
+  nodeUsage: {
+    methodKind: "unary";
+    input: typeof NodeUsageRequestSchema;
+    output: typeof NodeUsageResponseSchema;
+  },
+  /**
+   * Returns the problems of the cluster, with advice.
+   *
+   * @generated from rpc highwater.v1.AdminService.ClusterHealth
+   */
+  clusterHealth: {
+    methodKind: "unary";
+    input: typeof ClusterHealthRequestSchema;
+    output: typeof ClusterHealthResponseSchema;
+  },
+  /**
+   * Drains a node of its leaders, lets it lead again, or moves all of its replicas to other nodes and removes it. The
+   * response is sent once the decision is stored; the cluster carries it out in the background.
+   *
+   * @generated from rpc highwater.v1.AdminService.SetNodeState
+   */
+  setNodeState: {
+    methodKind: "unary";
+    input: typeof SetNodeStateRequestSchema;
+    output: typeof SetNodeStateResponseSchema;
+  },
+  /**
+   * Moves all replicas of one node to another, then removes the first from the cluster.
+   *
+   * @generated from rpc highwater.v1.AdminService.ReplaceNode
+   */
+  replaceNode: {
+    methodKind: "unary";
+    input: typeof ReplaceNodeRequestSchema;
+    output: typeof ReplaceNodeResponseSchema;
+  },
+  /**
+   * Removes a node that holds no replicas. Its ID is never reused.
+   *
+   * @generated from rpc highwater.v1.AdminService.RemoveNode
+   */
+  removeNode: {
+    methodKind: "unary";
+    input: typeof RemoveNodeRequestSchema;
+    output: typeof RemoveNodeResponseSchema;
+  },
+  /**
+   * Spreads replicas and leaders evenly over the nodes.
+   *
+   * @generated from rpc highwater.v1.AdminService.Balance
+   */
+  balance: {
+    methodKind: "unary";
+    input: typeof BalanceRequestSchema;
+    output: typeof BalanceResponseSchema;
+  },
+  /**
+   * Makes another replica the leader of a partition.
+   *
+   * @generated from rpc highwater.v1.AdminService.TransferLeader
+   */
+  transferLeader: {
+    methodKind: "unary";
+    input: typeof TransferLeaderRequestSchema;
+    output: typeof TransferLeaderResponseSchema;
+  },
+  /**
+   * Moves the replicas of a partition to the given nodes; the first becomes the leader.
+   *
+   * @generated from rpc highwater.v1.AdminService.MoveReplicas
+   */
+  moveReplicas: {
+    methodKind: "unary";
+    input: typeof MoveReplicasRequestSchema;
+    output: typeof MoveReplicasResponseSchema;
+  },
+  /**
+   * Cancels the move of a partition, which returns to the nodes that it had.
+   *
+   * @generated from rpc highwater.v1.AdminService.CancelMove
+   */
+  cancelMove: {
+    methodKind: "unary";
+    input: typeof CancelMoveRequestSchema;
+    output: typeof CancelMoveResponseSchema;
+  },
+  /**
+   * Creates a user. As soon as a cluster has one, everybody needs a login.
+   *
+   * @generated from rpc highwater.v1.AdminService.CreateUser
+   */
+  createUser: {
+    methodKind: "unary";
+    input: typeof CreateUserRequestSchema;
+    output: typeof CreateUserResponseSchema;
+  },
+  /**
+   * Replaces a user's password. Connections that used the old one are closed within seconds.
+   *
+   * @generated from rpc highwater.v1.AdminService.SetPassword
+   */
+  setPassword: {
+    methodKind: "unary";
+    input: typeof SetPasswordRequestSchema;
+    output: typeof SetPasswordResponseSchema;
+  },
+  /**
+   * Replaces the roles of a user. The rules of a role are those of the user "role:NAME".
+   *
+   * @generated from rpc highwater.v1.AdminService.SetRoles
+   */
+  setRoles: {
+    methodKind: "unary";
+    input: typeof SetRolesRequestSchema;
+    output: typeof SetRolesResponseSchema;
+  },
+  /**
+   * Deletes a user.
+   *
+   * @generated from rpc highwater.v1.AdminService.DeleteUser
+   */
+  deleteUser: {
+    methodKind: "unary";
+    input: typeof DeleteUserRequestSchema;
+    output: typeof DeleteUserResponseSchema;
+  },
+  /**
+   * Lists the users.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListUsers
+   */
+  listUsers: {
+    methodKind: "unary";
+    input: typeof ListUsersRequestSchema;
+    output: typeof ListUsersResponseSchema;
+  },
+  /**
+   * Adds ACL rules, which say what a user may do. Existing rules are unchanged. An administrator needs none.
+   *
+   * @generated from rpc highwater.v1.AdminService.AddRules
+   */
+  addRules: {
+    methodKind: "unary";
+    input: typeof AddRulesRequestSchema;
+    output: typeof AddRulesResponseSchema;
+  },
+  /**
+   * Removes access rules.
+   *
+   * @generated from rpc highwater.v1.AdminService.RemoveRules
+   */
+  removeRules: {
+    methodKind: "unary";
+    input: typeof RemoveRulesRequestSchema;
+    output: typeof RemoveRulesResponseSchema;
+  },
+  /**
+   * Lists the access rules.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListRules
+   */
+  listRules: {
+    methodKind: "unary";
+    input: typeof ListRulesRequestSchema;
+    output: typeof ListRulesResponseSchema;
+  },
+  /**
+   * A token is a password for a program, and can be revoked on its own.
+   *
+   * @generated from rpc highwater.v1.AdminService.CreateToken
+   */
+  createToken: {
+    methodKind: "unary";
+    input: typeof CreateTokenRequestSchema;
+    output: typeof CreateTokenResponseSchema;
+  },
+  /**
+   * Withdraws a token.
+   *
+   * @generated from rpc highwater.v1.AdminService.DeleteToken
+   */
+  deleteToken: {
+    methodKind: "unary";
+    input: typeof DeleteTokenRequestSchema;
+    output: typeof DeleteTokenResponseSchema;
+  },
+  /**
+   * Lists the tokens, sorted by name.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListTokens
+   */
+  listTokens: {
+    methodKind: "unary";
+    input: typeof ListTokensRequestSchema;
+    output: typeof ListTokensResponseSchema;
+  },
+  /**
+   * The clients of SQS and SNS sign their requests with an access key.
+   *
+   * @generated from rpc highwater.v1.AdminService.CreateAccessKey
+   */
+  createAccessKey: {
+    methodKind: "unary";
+    input: typeof CreateAccessKeyRequestSchema;
+    output: typeof CreateAccessKeyResponseSchema;
+  },
+  /**
+   * Withdraws an access key.
+   *
+   * @generated from rpc highwater.v1.AdminService.DeleteAccessKey
+   */
+  deleteAccessKey: {
+    methodKind: "unary";
+    input: typeof DeleteAccessKeyRequestSchema;
+    output: typeof DeleteAccessKeyResponseSchema;
+  },
+  /**
+   * Lists the access keys, sorted by name.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListAccessKeys
+   */
+  listAccessKeys: {
+    methodKind: "unary";
+    input: typeof ListAccessKeysRequestSchema;
+    output: typeof ListAccessKeysResponseSchema;
+  },
+  /**
+   * Lists the transactions that have not ended.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListTransactions
+   */
+  listTransactions: {
+    methodKind: "unary";
+    input: typeof ListTransactionsRequestSchema;
+    output: typeof ListTransactionsResponseSchema;
+  },
+  /**
+   * Describes the newest transaction of a producer.
+   *
+   * @generated from rpc highwater.v1.AdminService.DescribeTransaction
+   */
+  describeTransaction: {
+    methodKind: "unary";
+    input: typeof DescribeTransactionRequestSchema;
+    output: typeof DescribeTransactionResponseSchema;
+  },
+  /**
+   * Aborts the open transaction of a producer before its timeout.
+   *
+   * @generated from rpc highwater.v1.AdminService.AbortTransaction
+   */
+  abortTransaction: {
+    methodKind: "unary";
+    input: typeof AbortTransactionRequestSchema;
+    output: typeof AbortTransactionResponseSchema;
+  },
+  /**
+   * Quotas limit what clients may use, per second and per node.
+   *
+   * @generated from rpc highwater.v1.AdminService.AlterQuota
+   */
+  alterQuota: {
+    methodKind: "unary";
+    input: typeof AlterQuotaRequestSchema;
+    output: typeof AlterQuotaResponseSchema;
+  },
+  /**
+   * Lists the quotas.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListQuotas
+   */
+  listQuotas: {
+    methodKind: "unary";
+    input: typeof ListQuotasRequestSchema;
+    output: typeof ListQuotasResponseSchema;
+  },
+  /**
+   * Creates or replaces a webhook: a queue group whose worker is a URL.
+   *
+   * @generated from rpc highwater.v1.AdminService.SetWebhook
+   */
+  setWebhook: {
+    methodKind: "unary";
+    input: typeof SetWebhookRequestSchema;
+    output: typeof SetWebhookResponseSchema;
+  },
+  /**
+   * Deletes a webhook. Its queue group stays.
+   *
+   * @generated from rpc highwater.v1.AdminService.DeleteWebhook
+   */
+  deleteWebhook: {
+    methodKind: "unary";
+    input: typeof DeleteWebhookRequestSchema;
+    output: typeof DeleteWebhookResponseSchema;
+  },
+  /**
+   * Lists the webhooks.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListWebhooks
+   */
+  listWebhooks: {
+    methodKind: "unary";
+    input: typeof ListWebhooksRequestSchema;
+    output: typeof ListWebhooksResponseSchema;
+  },
+  /**
+   * Returns a webhook with the state of its queue group.
+   *
+   * @generated from rpc highwater.v1.AdminService.DescribeWebhook
+   */
+  describeWebhook: {
+    methodKind: "unary";
+    input: typeof DescribeWebhookRequestSchema;
+    output: typeof DescribeWebhookResponseSchema;
+  },
+  /**
+   * Returns the last calls of a webhook, from the memory of the node that runs it.
+   *
+   * @generated from rpc highwater.v1.AdminService.ListWebhookCalls
+   */
+  listWebhookCalls: {
+    methodKind: "unary";
+    input: typeof ListWebhookCallsRequestSchema;
+    output: typeof ListWebhookCallsResponseSchema;
+  },
+  /**
+   * Sends a signed test request from the node that runs the webhook, and waits for the response.
+   *
+   * @generated from rpc highwater.v1.AdminService.TestWebhook
+   */
+  testWebhook: {
+    methodKind: "unary";
+    input: typeof TestWebhookRequestSchema;
+    output: typeof TestWebhookResponseSchema;
+  },
+  /**
+   * Replaces the secret of a webhook. During the overlap, calls are signed with both the new and the old one.
+   *
+   * @generated from rpc highwater.v1.AdminService.RotateWebhookSecret
+   */
+  rotateWebhookSecret: {
+    methodKind: "unary";
+    input: typeof RotateWebhookSecretRequestSchema;
+    output: typeof RotateWebhookSecretResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_highwater_v1_admin, 0);

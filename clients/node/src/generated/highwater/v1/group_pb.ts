@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file highwater/v1/group.proto.
  */
 export const file_highwater_v1_group: GenFile = /*@__PURE__*/
-  fileDesc("ChhoaWdod2F0ZXIvdjEvZ3JvdXAucHJvdG8SDGhpZ2h3YXRlci52MSIxCg1QYXJ0aXRpb25OYW1lEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDSIwCgxTdWJzY3JpcHRpb24SDgoGdG9waWNzGAEgAygJEhAKCHBhdHRlcm5zGAIgAygJIuoDCg5TZXNzaW9uUmVxdWVzdBIpCgRvcGVuGAEgASgLMhkuaGlnaHdhdGVyLnYxLlNlc3Npb25PcGVuSAASMwoJaGVhcnRiZWF0GAIgASgLMh4uaGlnaHdhdGVyLnYxLlNlc3Npb25IZWFydGJlYXRIABImCgZjcmVkaXQYAyABKAsyFC5oaWdod2F0ZXIudjEuQ3JlZGl0SAASLQoGY29tbWl0GAQgASgLMhsuaGlnaHdhdGVyLnYxLlNlc3Npb25Db21taXRIABIxCghyZWxlYXNlZBgFIAEoCzIdLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVsZWFzZWRIABItCgVwYXVzZRgGIAEoCzIcLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lc0gAEi4KBnJlc3VtZRgHIAEoCzIcLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lc0gAEikKBHNlZWsYCCABKAsyGS5oaWdod2F0ZXIudjEuU2Vzc2lvblNlZWtIABIvCglzdWJzY3JpYmUYCSABKAsyGi5oaWdod2F0ZXIudjEuU3Vic2NyaXB0aW9uSAASKwoFbGVhdmUYCiABKAsyGi5oaWdod2F0ZXIudjEuU2Vzc2lvbkxlYXZlSABCBgoEa2luZCKeAwoLU2Vzc2lvbk9wZW4SDQoFZ3JvdXAYASABKAkSMAoMc3Vic2NyaXB0aW9uGAIgASgLMhouaGlnaHdhdGVyLnYxLlN1YnNjcmlwdGlvbhIRCgltZW1iZXJfaWQYAyABKAkSEwoLaW5zdGFuY2VfaWQYBCABKAkSEQoJY2xpZW50X2lkGAUgASgJEhoKEnNlc3Npb25fdGltZW91dF9tcxgGIAEoDRIcChRyZWJhbGFuY2VfdGltZW91dF9tcxgHIAEoDRIRCglhc3NpZ25vcnMYCCADKAkSKAoFcmVzZXQYCSABKA4yGS5oaWdod2F0ZXIudjEuT2Zmc2V0UmVzZXQSIAoEZm9ybRgKIAEoDjISLmhpZ2h3YXRlci52MS5Gb3JtEhQKDGNyZWRpdF9ieXRlcxgLIAEoBBIRCglieXRlc19tYXgYDCABKA0SEgoKbWF5X2ZvbGxvdxgNIAEoCBIpCgRoZWxkGA4gAygLMhsuaGlnaHdhdGVyLnYxLkhlbGRQYXJ0aXRpb24SEgoKZ2VuZXJhdGlvbhgPIAEoBSJDCg1IZWxkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIQCghwb3NpdGlvbhgDIAEoAyISChBTZXNzaW9uSGVhcnRiZWF0Ik0KDVNlc3Npb25Db21taXQSDwoHcmVxdWVzdBgBIAEoBBIrCgdvZmZzZXRzGAIgAygLMhouaGlnaHdhdGVyLnYxLk9mZnNldENvbW1pdCJ+CgxPZmZzZXRDb21taXQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg4KBm9mZnNldBgDIAEoAxIZCgxsZWFkZXJfZXBvY2gYBCABKAVIAIgBARIQCghtZXRhZGF0YRgFIAEoCUIPCg1fbGVhZGVyX2Vwb2NoIkIKD1Nlc3Npb25SZWxlYXNlZBIvCgpwYXJ0aXRpb25zGAEgAygLMhsuaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk5hbWUiQQoOUGFydGl0aW9uTmFtZXMSLwoKcGFydGl0aW9ucxgBIAMoCzIbLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lImQKC1Nlc3Npb25TZWVrEg8KB3JlcXVlc3QYASABKAQSDQoFdG9waWMYAiABKAkSEQoJcGFydGl0aW9uGAMgASgNEiIKAnRvGAQgASgLMhYuaGlnaHdhdGVyLnYxLlBvc2l0aW9uIg4KDFNlc3Npb25MZWF2ZSLxAgoPU2Vzc2lvblJlc3BvbnNlEi0KBmpvaW5lZBgBIAEoCzIbLmhpZ2h3YXRlci52MS5TZXNzaW9uSm9pbmVkSAASMQoIYXNzaWduZWQYAiABKAsyHS5oaWdod2F0ZXIudjEuU2Vzc2lvbkFzc2lnbmVkSAASLgoGcmV2b2tlGAMgASgLMhwuaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk5hbWVzSAASLwoHcmVjb3JkcxgEIAEoCzIcLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVjb3Jkc0gAEjMKCWNvbW1pdHRlZBgFIAEoCzIeLmhpZ2h3YXRlci52MS5TZXNzaW9uQ29tbWl0dGVkSAASLQoGc291Z2h0GAYgASgLMhsuaGlnaHdhdGVyLnYxLlNlc3Npb25Tb3VnaHRIABIvCgZmYWlsZWQYByABKAsyHS5oaWdod2F0ZXIudjEuUGFydGl0aW9uRmFpbGVkSABCBgoEa2luZCJICg1TZXNzaW9uSm9pbmVkEhEKCW1lbWJlcl9pZBgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgFEhAKCGFzc2lnbm9yGAMgASgJIkYKD1Nlc3Npb25Bc3NpZ25lZBIzCgpwYXJ0aXRpb25zGAEgAygLMh8uaGlnaHdhdGVyLnYxLkFzc2lnbmVkUGFydGl0aW9uIkUKEUFzc2lnbmVkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAMiXAoOU2Vzc2lvblJlY29yZHMSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEigKBHJlYWQYAyABKAsyGi5oaWdod2F0ZXIudjEuUmVhZFJlc3BvbnNlInUKEFNlc3Npb25Db21taXR0ZWQSDwoHcmVxdWVzdBgBIAEoBBIsCgdyZWZ1c2VkGAIgAygLMhsuaGlnaHdhdGVyLnYxLlJlZnVzZWRPZmZzZXQSIgoFZXJyb3IYAyABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3IiVQoNUmVmdXNlZE9mZnNldBINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SIgoFZXJyb3IYAyABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3IihgEKDVNlc3Npb25Tb3VnaHQSDwoHcmVxdWVzdBgBIAEoBBINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKA0SEwoGb2Zmc2V0GAQgASgDSACIAQESIgoFZXJyb3IYBSABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3JCCQoHX29mZnNldCJXCg9QYXJ0aXRpb25GYWlsZWQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEiIKBWVycm9yGAMgASgLMhMuaGlnaHdhdGVyLnYxLkVycm9yKncKC09mZnNldFJlc2V0EhwKGE9GRlNFVF9SRVNFVF9VTlNQRUNJRklFRBAAEhkKFU9GRlNFVF9SRVNFVF9FQVJMSUVTVBABEhcKE09GRlNFVF9SRVNFVF9MQVRFU1QQAhIWChJPRkZTRVRfUkVTRVRfRVJST1IQAzJaCgxHcm91cFNlcnZpY2USSgoHU2Vzc2lvbhIcLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVxdWVzdBodLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVzcG9uc2UoATABYgZwcm90bzM", [file_highwater_v1_common, file_highwater_v1_read]);
+  fileDesc("ChhoaWdod2F0ZXIvdjEvZ3JvdXAucHJvdG8SDGhpZ2h3YXRlci52MSIxCg1QYXJ0aXRpb25OYW1lEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDSIwCgxTdWJzY3JpcHRpb24SDgoGdG9waWNzGAEgAygJEhAKCHBhdHRlcm5zGAIgAygJIuoDCg5TZXNzaW9uUmVxdWVzdBIpCgRvcGVuGAEgASgLMhkuaGlnaHdhdGVyLnYxLlNlc3Npb25PcGVuSAASMwoJaGVhcnRiZWF0GAIgASgLMh4uaGlnaHdhdGVyLnYxLlNlc3Npb25IZWFydGJlYXRIABImCgZjcmVkaXQYAyABKAsyFC5oaWdod2F0ZXIudjEuQ3JlZGl0SAASLQoGY29tbWl0GAQgASgLMhsuaGlnaHdhdGVyLnYxLlNlc3Npb25Db21taXRIABIxCghyZWxlYXNlZBgFIAEoCzIdLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVsZWFzZWRIABItCgVwYXVzZRgGIAEoCzIcLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lc0gAEi4KBnJlc3VtZRgHIAEoCzIcLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lc0gAEikKBHNlZWsYCCABKAsyGS5oaWdod2F0ZXIudjEuU2Vzc2lvblNlZWtIABIvCglzdWJzY3JpYmUYCSABKAsyGi5oaWdod2F0ZXIudjEuU3Vic2NyaXB0aW9uSAASKwoFbGVhdmUYCiABKAsyGi5oaWdod2F0ZXIudjEuU2Vzc2lvbkxlYXZlSABCBgoEa2luZCKeAwoLU2Vzc2lvbk9wZW4SDQoFZ3JvdXAYASABKAkSMAoMc3Vic2NyaXB0aW9uGAIgASgLMhouaGlnaHdhdGVyLnYxLlN1YnNjcmlwdGlvbhIRCgltZW1iZXJfaWQYAyABKAkSEwoLaW5zdGFuY2VfaWQYBCABKAkSEQoJY2xpZW50X2lkGAUgASgJEhoKEnNlc3Npb25fdGltZW91dF9tcxgGIAEoDRIcChRyZWJhbGFuY2VfdGltZW91dF9tcxgHIAEoDRIRCglhc3NpZ25vcnMYCCADKAkSKAoFcmVzZXQYCSABKA4yGS5oaWdod2F0ZXIudjEuT2Zmc2V0UmVzZXQSIAoEZm9ybRgKIAEoDjISLmhpZ2h3YXRlci52MS5Gb3JtEhQKDGNyZWRpdF9ieXRlcxgLIAEoBBIRCglieXRlc19tYXgYDCABKA0SEgoKbWF5X2ZvbGxvdxgNIAEoCBIpCgRoZWxkGA4gAygLMhsuaGlnaHdhdGVyLnYxLkhlbGRQYXJ0aXRpb24SEgoKZ2VuZXJhdGlvbhgPIAEoBSJDCg1IZWxkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIQCghwb3NpdGlvbhgDIAEoAyISChBTZXNzaW9uSGVhcnRiZWF0Ik0KDVNlc3Npb25Db21taXQSDwoHcmVxdWVzdBgBIAEoBBIrCgdvZmZzZXRzGAIgAygLMhouaGlnaHdhdGVyLnYxLk9mZnNldENvbW1pdCJ+CgxPZmZzZXRDb21taXQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg4KBm9mZnNldBgDIAEoAxIZCgxsZWFkZXJfZXBvY2gYBCABKAVIAIgBARIQCghtZXRhZGF0YRgFIAEoCUIPCg1fbGVhZGVyX2Vwb2NoIkIKD1Nlc3Npb25SZWxlYXNlZBIvCgpwYXJ0aXRpb25zGAEgAygLMhsuaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk5hbWUiQQoOUGFydGl0aW9uTmFtZXMSLwoKcGFydGl0aW9ucxgBIAMoCzIbLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lImQKC1Nlc3Npb25TZWVrEg8KB3JlcXVlc3QYASABKAQSDQoFdG9waWMYAiABKAkSEQoJcGFydGl0aW9uGAMgASgNEiIKAnRvGAQgASgLMhYuaGlnaHdhdGVyLnYxLlBvc2l0aW9uIg4KDFNlc3Npb25MZWF2ZSLxAgoPU2Vzc2lvblJlc3BvbnNlEi0KBmpvaW5lZBgBIAEoCzIbLmhpZ2h3YXRlci52MS5TZXNzaW9uSm9pbmVkSAASMQoIYXNzaWduZWQYAiABKAsyHS5oaWdod2F0ZXIudjEuU2Vzc2lvbkFzc2lnbmVkSAASLgoGcmV2b2tlGAMgASgLMhwuaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk5hbWVzSAASLwoHcmVjb3JkcxgEIAEoCzIcLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVjb3Jkc0gAEjMKCWNvbW1pdHRlZBgFIAEoCzIeLmhpZ2h3YXRlci52MS5TZXNzaW9uQ29tbWl0dGVkSAASLQoGc291Z2h0GAYgASgLMhsuaGlnaHdhdGVyLnYxLlNlc3Npb25Tb3VnaHRIABIvCgZmYWlsZWQYByABKAsyHS5oaWdod2F0ZXIudjEuUGFydGl0aW9uRmFpbGVkSABCBgoEa2luZCJICg1TZXNzaW9uSm9pbmVkEhEKCW1lbWJlcl9pZBgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgFEhAKCGFzc2lnbm9yGAMgASgJIkYKD1Nlc3Npb25Bc3NpZ25lZBIzCgpwYXJ0aXRpb25zGAEgAygLMh8uaGlnaHdhdGVyLnYxLkFzc2lnbmVkUGFydGl0aW9uIkUKEUFzc2lnbmVkUGFydGl0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAMiXAoOU2Vzc2lvblJlY29yZHMSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEigKBHJlYWQYAyABKAsyGi5oaWdod2F0ZXIudjEuUmVhZFJlc3BvbnNlInUKEFNlc3Npb25Db21taXR0ZWQSDwoHcmVxdWVzdBgBIAEoBBIsCgdyZWZ1c2VkGAIgAygLMhsuaGlnaHdhdGVyLnYxLlJlZnVzZWRPZmZzZXQSIgoFZXJyb3IYAyABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3IiVQoNUmVmdXNlZE9mZnNldBINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SIgoFZXJyb3IYAyABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3IihgEKDVNlc3Npb25Tb3VnaHQSDwoHcmVxdWVzdBgBIAEoBBINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKA0SEwoGb2Zmc2V0GAQgASgDSACIAQESIgoFZXJyb3IYBSABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3JCCQoHX29mZnNldCJXCg9QYXJ0aXRpb25GYWlsZWQSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEiIKBWVycm9yGAMgASgLMhMuaGlnaHdhdGVyLnYxLkVycm9yImoKFENvbW1pdE9mZnNldHNSZXF1ZXN0Eg0KBWdyb3VwGAEgASgJEisKB29mZnNldHMYAiADKAsyGi5oaWdod2F0ZXIudjEuT2Zmc2V0Q29tbWl0EhYKDm9mX3NoYXJlX2dyb3VwGAMgASgIIkUKFUNvbW1pdE9mZnNldHNSZXNwb25zZRIsCgdyZWZ1c2VkGAEgAygLMhsuaGlnaHdhdGVyLnYxLlJlZnVzZWRPZmZzZXQiZwoRTGlzdEdyb3Vwc1JlcXVlc3QSKAoGc3RhdGVzGAEgAygOMhguaGlnaHdhdGVyLnYxLkdyb3VwU3RhdGUSGAoLY29vcmRpbmF0b3IYAiABKA1IAIgBAUIOCgxfY29vcmRpbmF0b3IiQAoSTGlzdEdyb3Vwc1Jlc3BvbnNlEioKBmdyb3VwcxgBIAMoCzIaLmhpZ2h3YXRlci52MS5Hcm91cExpc3RpbmcigwEKDEdyb3VwTGlzdGluZxINCgVncm91cBgBIAEoCRInCgVzdGF0ZRgCIAEoDjIYLmhpZ2h3YXRlci52MS5Hcm91cFN0YXRlEhUKDXByb3RvY29sX3R5cGUYAyABKAkSEwoLY29vcmRpbmF0b3IYBCABKAQSDwoHbWVtYmVycxgFIAEoDSIlChREZXNjcmliZUdyb3VwUmVxdWVzdBINCgVncm91cBgBIAEoCSJGChVEZXNjcmliZUdyb3VwUmVzcG9uc2USLQoFZ3JvdXAYASABKAsyHi5oaWdod2F0ZXIudjEuR3JvdXBEZXNjcmlwdGlvbiL0AQoQR3JvdXBEZXNjcmlwdGlvbhINCgVncm91cBgBIAEoCRInCgVzdGF0ZRgCIAEoDjIYLmhpZ2h3YXRlci52MS5Hcm91cFN0YXRlEhIKCmdlbmVyYXRpb24YAyABKAUSFQoNcHJvdG9jb2xfdHlwZRgEIAEoCRIQCghhc3NpZ25vchgFIAEoCRITCgtjb29yZGluYXRvchgGIAEoBBIqCgdtZW1iZXJzGAcgAygLMhkuaGlnaHdhdGVyLnYxLkdyb3VwTWVtYmVyEioKB29mZnNldHMYCCADKAsyGS5oaWdod2F0ZXIudjEuR3JvdXBPZmZzZXQihwEKC0dyb3VwTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoCRITCgtpbnN0YW5jZV9pZBgCIAEoCRIRCgljbGllbnRfaWQYAyABKAkSDAoEaG9zdBgEIAEoCRIvCgpwYXJ0aXRpb25zGAUgAygLMhsuaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk5hbWUi9wIKC0dyb3VwT2Zmc2V0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRITCgZvZmZzZXQYAyABKANIAIgBARIZCgxsZWFkZXJfZXBvY2gYBCABKAVIAYgBARIQCghtZXRhZGF0YRgFIAEoCRIcCg9jb21taXR0ZWRfYXRfbXMYBiABKANIAogBARIWCglsb2dfc3RhcnQYByABKANIA4gBARIUCgdsb2dfZW5kGAggASgDSASIAQESGAoLbGFnX3JlY29yZHMYCSABKARIBYgBARITCgZsYWdfbXMYCiABKARIBogBARIRCgltZW1iZXJfaWQYCyABKAkSEQoJaXNfY29waWVkGAwgASgIQgkKB19vZmZzZXRCDwoNX2xlYWRlcl9lcG9jaEISChBfY29tbWl0dGVkX2F0X21zQgwKCl9sb2dfc3RhcnRCCgoIX2xvZ19lbmRCDgoMX2xhZ19yZWNvcmRzQgkKB19sYWdfbXMicgoQU2Vla0dyb3VwUmVxdWVzdBINCgVncm91cBgBIAEoCRIpCgd0YXJnZXRzGAIgAygLMhguaGlnaHdhdGVyLnYxLlNlZWtUYXJnZXQSDQoFZm9yY2UYAyABKAgSFQoNdmFsaWRhdGVfb25seRgEIAEoCCKEAQoKU2Vla1RhcmdldBINCgV0b3BpYxgBIAEoCRIWCglwYXJ0aXRpb24YAiABKA1IAYgBARIqCghwb3NpdGlvbhgDIAEoCzIWLmhpZ2h3YXRlci52MS5Qb3NpdGlvbkgAEg8KBXNoaWZ0GAQgASgSSABCBAoCdG9CDAoKX3BhcnRpdGlvbiI+ChFTZWVrR3JvdXBSZXNwb25zZRIpCgdjaGFuZ2VzGAEgAygLMhguaGlnaHdhdGVyLnYxLlNlZWtDaGFuZ2UixgEKClNlZWtDaGFuZ2USDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEhEKBGZyb20YAyABKANIAIgBARIKCgJ0bxgEIAEoAxIRCglsb2dfc3RhcnQYBSABKAMSDwoHbG9nX2VuZBgGIAEoAxIUCgdyZWNvcmRzGAcgASgSSAGIAQESGAoLbGFnX3JlY29yZHMYCCABKARIAogBAUIHCgVfZnJvbUIKCghfcmVjb3Jkc0IOCgxfbGFnX3JlY29yZHMiIwoSRGVsZXRlR3JvdXBSZXF1ZXN0Eg0KBWdyb3VwGAEgASgJIhUKE0RlbGV0ZUdyb3VwUmVzcG9uc2UiVgoURGVsZXRlT2Zmc2V0c1JlcXVlc3QSDQoFZ3JvdXAYASABKAkSLwoKcGFydGl0aW9ucxgCIAMoCzIbLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25OYW1lIkUKFURlbGV0ZU9mZnNldHNSZXNwb25zZRIsCgdyZWZ1c2VkGAEgAygLMhsuaGlnaHdhdGVyLnYxLlJlZnVzZWRPZmZzZXQiNgoSRmVuY2VNZW1iZXJSZXF1ZXN0Eg0KBWdyb3VwGAEgASgJEhEKCW1lbWJlcl9pZBgCIAEoCSIVChNGZW5jZU1lbWJlclJlc3BvbnNlKncKC09mZnNldFJlc2V0EhwKGE9GRlNFVF9SRVNFVF9VTlNQRUNJRklFRBAAEhkKFU9GRlNFVF9SRVNFVF9FQVJMSUVTVBABEhcKE09GRlNFVF9SRVNFVF9MQVRFU1QQAhIWChJPRkZTRVRfUkVTRVRfRVJST1IQAyq5AQoKR3JvdXBTdGF0ZRIbChdHUk9VUF9TVEFURV9VTlNQRUNJRklFRBAAEhUKEUdST1VQX1NUQVRFX0VNUFRZEAESIwofR1JPVVBfU1RBVEVfUFJFUEFSSU5HX1JFQkFMQU5DRRACEiQKIEdST1VQX1NUQVRFX0NPTVBMRVRJTkdfUkVCQUxBTkNFEAMSFgoSR1JPVVBfU1RBVEVfU1RBQkxFEAQSFAoQR1JPVVBfU1RBVEVfREVBRBAFMq8FCgxHcm91cFNlcnZpY2USSgoHU2Vzc2lvbhIcLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVxdWVzdBodLmhpZ2h3YXRlci52MS5TZXNzaW9uUmVzcG9uc2UoATABElgKDUNvbW1pdE9mZnNldHMSIi5oaWdod2F0ZXIudjEuQ29tbWl0T2Zmc2V0c1JlcXVlc3QaIy5oaWdod2F0ZXIudjEuQ29tbWl0T2Zmc2V0c1Jlc3BvbnNlEk8KCkxpc3RHcm91cHMSHy5oaWdod2F0ZXIudjEuTGlzdEdyb3Vwc1JlcXVlc3QaIC5oaWdod2F0ZXIudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlElgKDURlc2NyaWJlR3JvdXASIi5oaWdod2F0ZXIudjEuRGVzY3JpYmVHcm91cFJlcXVlc3QaIy5oaWdod2F0ZXIudjEuRGVzY3JpYmVHcm91cFJlc3BvbnNlEkwKCVNlZWtHcm91cBIeLmhpZ2h3YXRlci52MS5TZWVrR3JvdXBSZXF1ZXN0Gh8uaGlnaHdhdGVyLnYxLlNlZWtHcm91cFJlc3BvbnNlElIKC0RlbGV0ZUdyb3VwEiAuaGlnaHdhdGVyLnYxLkRlbGV0ZUdyb3VwUmVxdWVzdBohLmhpZ2h3YXRlci52MS5EZWxldGVHcm91cFJlc3BvbnNlElgKDURlbGV0ZU9mZnNldHMSIi5oaWdod2F0ZXIudjEuRGVsZXRlT2Zmc2V0c1JlcXVlc3QaIy5oaWdod2F0ZXIudjEuRGVsZXRlT2Zmc2V0c1Jlc3BvbnNlElIKC0ZlbmNlTWVtYmVyEiAuaGlnaHdhdGVyLnYxLkZlbmNlTWVtYmVyUmVxdWVzdBohLmhpZ2h3YXRlci52MS5GZW5jZU1lbWJlclJlc3BvbnNlYgZwcm90bzM", [file_highwater_v1_common, file_highwater_v1_read]);
 
 /**
  * A partition, identified by the name of its topic and its number.
@@ -759,6 +759,609 @@ export const PartitionFailedSchema: GenMessage<PartitionFailed> = /*@__PURE__*/
   messageDesc(file_highwater_v1_group, 20);
 
 /**
+ * @generated from message highwater.v1.CommitOffsetsRequest
+ */
+export type CommitOffsetsRequest = Message<"highwater.v1.CommitOffsetsRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.OffsetCommit offsets = 2;
+   */
+  offsets: OffsetCommit[];
+
+  /**
+   * Between nodes: the offsets are those at which the queues of a share group start again.
+   *
+   * @generated from field: bool of_share_group = 3;
+   */
+  ofShareGroup: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.CommitOffsetsRequest.
+ * Use `create(CommitOffsetsRequestSchema)` to create a new message.
+ */
+export const CommitOffsetsRequestSchema: GenMessage<CommitOffsetsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 21);
+
+/**
+ * @generated from message highwater.v1.CommitOffsetsResponse
+ */
+export type CommitOffsetsResponse = Message<"highwater.v1.CommitOffsetsResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.RefusedOffset refused = 1;
+   */
+  refused: RefusedOffset[];
+};
+
+/**
+ * Describes the message highwater.v1.CommitOffsetsResponse.
+ * Use `create(CommitOffsetsResponseSchema)` to create a new message.
+ */
+export const CommitOffsetsResponseSchema: GenMessage<CommitOffsetsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 22);
+
+/**
+ * @generated from message highwater.v1.ListGroupsRequest
+ */
+export type ListGroupsRequest = Message<"highwater.v1.ListGroupsRequest"> & {
+  /**
+   * Only groups in these states. Empty: all.
+   *
+   * @generated from field: repeated highwater.v1.GroupState states = 1;
+   */
+  states: GroupState[];
+
+  /**
+   * Only the groups of one coordinator. Used between nodes.
+   *
+   * @generated from field: optional uint32 coordinator = 2;
+   */
+  coordinator?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ListGroupsRequest.
+ * Use `create(ListGroupsRequestSchema)` to create a new message.
+ */
+export const ListGroupsRequestSchema: GenMessage<ListGroupsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 23);
+
+/**
+ * @generated from message highwater.v1.ListGroupsResponse
+ */
+export type ListGroupsResponse = Message<"highwater.v1.ListGroupsResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.GroupListing groups = 1;
+   */
+  groups: GroupListing[];
+};
+
+/**
+ * Describes the message highwater.v1.ListGroupsResponse.
+ * Use `create(ListGroupsResponseSchema)` to create a new message.
+ */
+export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 24);
+
+/**
+ * @generated from message highwater.v1.GroupListing
+ */
+export type GroupListing = Message<"highwater.v1.GroupListing"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.GroupState state = 2;
+   */
+  state: GroupState;
+
+  /**
+   * `highwater` for groups of this API, `consumer` for groups of Kafka clients, or `consumer-incremental` if they use
+   * `group.protocol=consumer`.
+   *
+   * @generated from field: string protocol_type = 3;
+   */
+  protocolType: string;
+
+  /**
+   * The node that coordinates the group.
+   *
+   * @generated from field: uint64 coordinator = 4;
+   */
+  coordinator: bigint;
+
+  /**
+   * @generated from field: uint32 members = 5;
+   */
+  members: number;
+};
+
+/**
+ * Describes the message highwater.v1.GroupListing.
+ * Use `create(GroupListingSchema)` to create a new message.
+ */
+export const GroupListingSchema: GenMessage<GroupListing> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 25);
+
+/**
+ * @generated from message highwater.v1.DescribeGroupRequest
+ */
+export type DescribeGroupRequest = Message<"highwater.v1.DescribeGroupRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeGroupRequest.
+ * Use `create(DescribeGroupRequestSchema)` to create a new message.
+ */
+export const DescribeGroupRequestSchema: GenMessage<DescribeGroupRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 26);
+
+/**
+ * @generated from message highwater.v1.DescribeGroupResponse
+ */
+export type DescribeGroupResponse = Message<"highwater.v1.DescribeGroupResponse"> & {
+  /**
+   * @generated from field: highwater.v1.GroupDescription group = 1;
+   */
+  group?: GroupDescription | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeGroupResponse.
+ * Use `create(DescribeGroupResponseSchema)` to create a new message.
+ */
+export const DescribeGroupResponseSchema: GenMessage<DescribeGroupResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 27);
+
+/**
+ * @generated from message highwater.v1.GroupDescription
+ */
+export type GroupDescription = Message<"highwater.v1.GroupDescription"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.GroupState state = 2;
+   */
+  state: GroupState;
+
+  /**
+   * @generated from field: int32 generation = 3;
+   */
+  generation: number;
+
+  /**
+   * @generated from field: string protocol_type = 4;
+   */
+  protocolType: string;
+
+  /**
+   * @generated from field: string assignor = 5;
+   */
+  assignor: string;
+
+  /**
+   * @generated from field: uint64 coordinator = 6;
+   */
+  coordinator: bigint;
+
+  /**
+   * @generated from field: repeated highwater.v1.GroupMember members = 7;
+   */
+  members: GroupMember[];
+
+  /**
+   * One entry for each partition with a committed offset or an assigned member.
+   *
+   * @generated from field: repeated highwater.v1.GroupOffset offsets = 8;
+   */
+  offsets: GroupOffset[];
+};
+
+/**
+ * Describes the message highwater.v1.GroupDescription.
+ * Use `create(GroupDescriptionSchema)` to create a new message.
+ */
+export const GroupDescriptionSchema: GenMessage<GroupDescription> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 28);
+
+/**
+ * @generated from message highwater.v1.GroupMember
+ */
+export type GroupMember = Message<"highwater.v1.GroupMember"> & {
+  /**
+   * @generated from field: string member_id = 1;
+   */
+  memberId: string;
+
+  /**
+   * @generated from field: string instance_id = 2;
+   */
+  instanceId: string;
+
+  /**
+   * @generated from field: string client_id = 3;
+   */
+  clientId: string;
+
+  /**
+   * @generated from field: string host = 4;
+   */
+  host: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.PartitionName partitions = 5;
+   */
+  partitions: PartitionName[];
+};
+
+/**
+ * Describes the message highwater.v1.GroupMember.
+ * Use `create(GroupMemberSchema)` to create a new message.
+ */
+export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 29);
+
+/**
+ * @generated from message highwater.v1.GroupOffset
+ */
+export type GroupOffset = Message<"highwater.v1.GroupOffset"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * The committed offset, which is that of the next record to read. Absent: none.
+   *
+   * @generated from field: optional int64 offset = 3;
+   */
+  offset?: bigint | undefined;
+
+  /**
+   * @generated from field: optional int32 leader_epoch = 4;
+   */
+  leaderEpoch?: number | undefined;
+
+  /**
+   * @generated from field: string metadata = 5;
+   */
+  metadata: string;
+
+  /**
+   * The time of the commit, in milliseconds since 1970-01-01 UTC.
+   *
+   * @generated from field: optional int64 committed_at_ms = 6;
+   */
+  committedAtMs?: bigint | undefined;
+
+  /**
+   * The offsets of the partition's log; absent if the leader did not answer.
+   *
+   * @generated from field: optional int64 log_start = 7;
+   */
+  logStart?: bigint | undefined;
+
+  /**
+   * @generated from field: optional int64 log_end = 8;
+   */
+  logEnd?: bigint | undefined;
+
+  /**
+   * The number of unread committed records; counted from the start of the log if no offset is committed. With transactions
+   * or compaction, a large lag may be an upper bound.
+   *
+   * @generated from field: optional uint64 lag_records = 9;
+   */
+  lagRecords?: bigint | undefined;
+
+  /**
+   * The age of the first unread record by its timestamp, in milliseconds; 0 if there is none.
+   *
+   * @generated from field: optional uint64 lag_ms = 10;
+   */
+  lagMs?: bigint | undefined;
+
+  /**
+   * The member to which the partition is assigned; empty if there is none.
+   *
+   * @generated from field: string member_id = 11;
+   */
+  memberId: string;
+
+  /**
+   * Whether a mirror has committed the offset.
+   *
+   * @generated from field: bool is_copied = 12;
+   */
+  isCopied: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.GroupOffset.
+ * Use `create(GroupOffsetSchema)` to create a new message.
+ */
+export const GroupOffsetSchema: GenMessage<GroupOffset> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 30);
+
+/**
+ * @generated from message highwater.v1.SeekGroupRequest
+ */
+export type SeekGroupRequest = Message<"highwater.v1.SeekGroupRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.SeekTarget targets = 2;
+   */
+  targets: SeekTarget[];
+
+  /**
+   * Seek even if the group has members.
+   *
+   * @generated from field: bool force = 3;
+   */
+  force: boolean;
+
+  /**
+   * Return the changes without making them.
+   *
+   * @generated from field: bool validate_only = 4;
+   */
+  validateOnly: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.SeekGroupRequest.
+ * Use `create(SeekGroupRequestSchema)` to create a new message.
+ */
+export const SeekGroupRequestSchema: GenMessage<SeekGroupRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 31);
+
+/**
+ * @generated from message highwater.v1.SeekTarget
+ */
+export type SeekTarget = Message<"highwater.v1.SeekTarget"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * Absent: all partitions of the topic.
+   *
+   * @generated from field: optional uint32 partition = 2;
+   */
+  partition?: number | undefined;
+
+  /**
+   * @generated from oneof highwater.v1.SeekTarget.to
+   */
+  to: {
+    /**
+     * An offset outside the log is replaced by the nearest one inside.
+     *
+     * @generated from field: highwater.v1.Position position = 3;
+     */
+    value: Position;
+    case: "position";
+  } | {
+    /**
+     * The number of records to move forward from the committed offset; negative to move back.
+     *
+     * @generated from field: sint64 shift = 4;
+     */
+    value: bigint;
+    case: "shift";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message highwater.v1.SeekTarget.
+ * Use `create(SeekTargetSchema)` to create a new message.
+ */
+export const SeekTargetSchema: GenMessage<SeekTarget> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 32);
+
+/**
+ * @generated from message highwater.v1.SeekGroupResponse
+ */
+export type SeekGroupResponse = Message<"highwater.v1.SeekGroupResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.SeekChange changes = 1;
+   */
+  changes: SeekChange[];
+};
+
+/**
+ * Describes the message highwater.v1.SeekGroupResponse.
+ * Use `create(SeekGroupResponseSchema)` to create a new message.
+ */
+export const SeekGroupResponseSchema: GenMessage<SeekGroupResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 33);
+
+/**
+ * @generated from message highwater.v1.SeekChange
+ */
+export type SeekChange = Message<"highwater.v1.SeekChange"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * Absent: no offset was committed.
+   *
+   * @generated from field: optional int64 from = 3;
+   */
+  from?: bigint | undefined;
+
+  /**
+   * @generated from field: int64 to = 4;
+   */
+  to: bigint;
+
+  /**
+   * @generated from field: int64 log_start = 5;
+   */
+  logStart: bigint;
+
+  /**
+   * @generated from field: int64 log_end = 6;
+   */
+  logEnd: bigint;
+
+  /**
+   * The number of records that the group skips; negative for those that it reads again. Absent if it is not known.
+   *
+   * @generated from field: optional sint64 records = 7;
+   */
+  records?: bigint | undefined;
+
+  /**
+   * The number of unread records after the seek. Absent if it is not known.
+   *
+   * @generated from field: optional uint64 lag_records = 8;
+   */
+  lagRecords?: bigint | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.SeekChange.
+ * Use `create(SeekChangeSchema)` to create a new message.
+ */
+export const SeekChangeSchema: GenMessage<SeekChange> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 34);
+
+/**
+ * @generated from message highwater.v1.DeleteGroupRequest
+ */
+export type DeleteGroupRequest = Message<"highwater.v1.DeleteGroupRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteGroupRequest.
+ * Use `create(DeleteGroupRequestSchema)` to create a new message.
+ */
+export const DeleteGroupRequestSchema: GenMessage<DeleteGroupRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 35);
+
+/**
+ * @generated from message highwater.v1.DeleteGroupResponse
+ */
+export type DeleteGroupResponse = Message<"highwater.v1.DeleteGroupResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteGroupResponse.
+ * Use `create(DeleteGroupResponseSchema)` to create a new message.
+ */
+export const DeleteGroupResponseSchema: GenMessage<DeleteGroupResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 36);
+
+/**
+ * @generated from message highwater.v1.DeleteOffsetsRequest
+ */
+export type DeleteOffsetsRequest = Message<"highwater.v1.DeleteOffsetsRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.PartitionName partitions = 2;
+   */
+  partitions: PartitionName[];
+};
+
+/**
+ * Describes the message highwater.v1.DeleteOffsetsRequest.
+ * Use `create(DeleteOffsetsRequestSchema)` to create a new message.
+ */
+export const DeleteOffsetsRequestSchema: GenMessage<DeleteOffsetsRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 37);
+
+/**
+ * @generated from message highwater.v1.DeleteOffsetsResponse
+ */
+export type DeleteOffsetsResponse = Message<"highwater.v1.DeleteOffsetsResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.RefusedOffset refused = 1;
+   */
+  refused: RefusedOffset[];
+};
+
+/**
+ * Describes the message highwater.v1.DeleteOffsetsResponse.
+ * Use `create(DeleteOffsetsResponseSchema)` to create a new message.
+ */
+export const DeleteOffsetsResponseSchema: GenMessage<DeleteOffsetsResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 38);
+
+/**
+ * @generated from message highwater.v1.FenceMemberRequest
+ */
+export type FenceMemberRequest = Message<"highwater.v1.FenceMemberRequest"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string member_id = 2;
+   */
+  memberId: string;
+};
+
+/**
+ * Describes the message highwater.v1.FenceMemberRequest.
+ * Use `create(FenceMemberRequestSchema)` to create a new message.
+ */
+export const FenceMemberRequestSchema: GenMessage<FenceMemberRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 39);
+
+/**
+ * @generated from message highwater.v1.FenceMemberResponse
+ */
+export type FenceMemberResponse = Message<"highwater.v1.FenceMemberResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.FenceMemberResponse.
+ * Use `create(FenceMemberResponseSchema)` to create a new message.
+ */
+export const FenceMemberResponseSchema: GenMessage<FenceMemberResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_group, 40);
+
+/**
  * Where to start reading a partition if the group has no offset for it, or the record at that offset has been deleted.
  *
  * @generated from enum highwater.v1.OffsetReset
@@ -800,6 +1403,53 @@ export const OffsetResetSchema: GenEnum<OffsetReset> = /*@__PURE__*/
   enumDesc(file_highwater_v1_group, 0);
 
 /**
+ * @generated from enum highwater.v1.GroupState
+ */
+export enum GroupState {
+  /**
+   * @generated from enum value: GROUP_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * The group has no members, but may have offsets.
+   *
+   * @generated from enum value: GROUP_STATE_EMPTY = 1;
+   */
+  EMPTY = 1,
+
+  /**
+   * Members are joining the next generation.
+   *
+   * @generated from enum value: GROUP_STATE_PREPARING_REBALANCE = 2;
+   */
+  PREPARING_REBALANCE = 2,
+
+  /**
+   * A member is assigning the partitions.
+   *
+   * @generated from enum value: GROUP_STATE_COMPLETING_REBALANCE = 3;
+   */
+  COMPLETING_REBALANCE = 3,
+
+  /**
+   * @generated from enum value: GROUP_STATE_STABLE = 4;
+   */
+  STABLE = 4,
+
+  /**
+   * @generated from enum value: GROUP_STATE_DEAD = 5;
+   */
+  DEAD = 5,
+}
+
+/**
+ * Describes the enum highwater.v1.GroupState.
+ */
+export const GroupStateSchema: GenEnum<GroupState> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_group, 1);
+
+/**
  * @generated from service highwater.v1.GroupService
  */
 export const GroupService: GenService<{
@@ -817,6 +1467,78 @@ export const GroupService: GenService<{
     methodKind: "bidi_streaming";
     input: typeof SessionRequestSchema;
     output: typeof SessionResponseSchema;
+  },
+  /**
+   * Commits offsets for a group that currently has no members: for clients that assign partitions themselves.
+   *
+   * @generated from rpc highwater.v1.GroupService.CommitOffsets
+   */
+  commitOffsets: {
+    methodKind: "unary";
+    input: typeof CommitOffsetsRequestSchema;
+    output: typeof CommitOffsetsResponseSchema;
+  },
+  /**
+   * Lists the groups of the cluster.
+   *
+   * @generated from rpc highwater.v1.GroupService.ListGroups
+   */
+  listGroups: {
+    methodKind: "unary";
+    input: typeof ListGroupsRequestSchema;
+    output: typeof ListGroupsResponseSchema;
+  },
+  /**
+   * Describes a group: its members, their partitions, and the committed offsets.
+   *
+   * @generated from rpc highwater.v1.GroupService.DescribeGroup
+   */
+  describeGroup: {
+    methodKind: "unary";
+    input: typeof DescribeGroupRequestSchema;
+    output: typeof DescribeGroupResponseSchema;
+  },
+  /**
+   * Sets the offsets at which a group continues. Refused while the group has members, unless forced. If forced, the
+   * current generation ends, its later commits are refused, and the members join again and continue from the new
+   * offsets.
+   *
+   * @generated from rpc highwater.v1.GroupService.SeekGroup
+   */
+  seekGroup: {
+    methodKind: "unary";
+    input: typeof SeekGroupRequestSchema;
+    output: typeof SeekGroupResponseSchema;
+  },
+  /**
+   * Deletes a group that has no members, with its offsets.
+   *
+   * @generated from rpc highwater.v1.GroupService.DeleteGroup
+   */
+  deleteGroup: {
+    methodKind: "unary";
+    input: typeof DeleteGroupRequestSchema;
+    output: typeof DeleteGroupResponseSchema;
+  },
+  /**
+   * Deletes the offsets of a group in topics that none of its members reads.
+   *
+   * @generated from rpc highwater.v1.GroupService.DeleteOffsets
+   */
+  deleteOffsets: {
+    methodKind: "unary";
+    input: typeof DeleteOffsetsRequestSchema;
+    output: typeof DeleteOffsetsResponseSchema;
+  },
+  /**
+   * Removes a member from its group. It may join again as a new member.
+   *
+   * @generated from rpc highwater.v1.GroupService.FenceMember
+   */
+  fenceMember: {
+    methodKind: "unary";
+    input: typeof FenceMemberRequestSchema;
+    output: typeof FenceMemberResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_highwater_v1_group, 0);

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file highwater/v1/queue.proto.
  */
 export const file_highwater_v1_queue: GenFile = /*@__PURE__*/
-  fileDesc("ChhoaWdod2F0ZXIvdjEvcXVldWUucHJvdG8SDGhpZ2h3YXRlci52MSLrAQoLV29ya1JlcXVlc3QSJgoEb3BlbhgBIAEoCzIWLmhpZ2h3YXRlci52MS5Xb3JrT3BlbkgAEi0KBmNyZWRpdBgCIAEoCzIbLmhpZ2h3YXRlci52MS5NZXNzYWdlQ3JlZGl0SAASKwoGc2V0dGxlGAMgASgLMhkuaGlnaHdhdGVyLnYxLlNldHRsZUJhdGNoSAASKAoFZHJhaW4YBCABKAsyFy5oaWdod2F0ZXIudjEuV29ya0RyYWluSAASJgoEa2VlcBgFIAEoCzIWLmhpZ2h3YXRlci52MS5Xb3JrS2VlcEgAQgYKBGtpbmQixAEKCFdvcmtPcGVuEg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEg4KBndvcmtlchgDIAEoCRIOCgZjcmVkaXQYBCABKA0SFgoJcGFydGl0aW9uGAUgASgNSACIAQESFQoNY3JlZGl0X2xhcHNlcxgGIAEoCBIWCg5rZWVwc19tZXNzYWdlcxgHIAEoCBIRCglpc19waW5uZWQYKCABKAgSEgoKaXNfcG9sbGluZxgpIAEoCEIMCgpfcGFydGl0aW9uIjQKDU1lc3NhZ2VDcmVkaXQSEAoIbWVzc2FnZXMYASABKA0SEQoJYnl0ZXNfbWF4GAIgASgNIgsKCVdvcmtEcmFpbiIKCghXb3JrS2VlcCJHCgtTZXR0bGVCYXRjaBIPCgdyZXF1ZXN0GAEgASgEEicKCG91dGNvbWVzGAIgAygLMhUuaGlnaHdhdGVyLnYxLk91dGNvbWUimAIKB091dGNvbWUSDQoFdG9rZW4YASABKAwSIAoDYWNrGAIgASgLMhEuaGlnaHdhdGVyLnYxLkFja0gAEigKB3JlbGVhc2UYAyABKAsyFS5oaWdod2F0ZXIudjEuUmVsZWFzZUgAEiIKBGZhaWwYBCABKAsyEi5oaWdod2F0ZXIudjEuRmFpbEgAEiYKBnJlamVjdBgFIAEoCzIULmhpZ2h3YXRlci52MS5SZWplY3RIABImCgZleHRlbmQYBiABKAsyFC5oaWdod2F0ZXIudjEuRXh0ZW5kSAASNgoPYWNrX2FuZF9wdWJsaXNoGAcgASgLMhsuaGlnaHdhdGVyLnYxLkFja0FuZFB1Ymxpc2hIAEIGCgRraW5kIkAKDUFja0FuZFB1Ymxpc2gSLwoMcHVibGljYXRpb25zGAEgAygLMhkuaGlnaHdhdGVyLnYxLlB1YmxpY2F0aW9uImgKC1B1YmxpY2F0aW9uEg0KBXRvcGljGAEgASgJEhYKCXBhcnRpdGlvbhgCIAEoDUgAiAEBEiQKBnJlY29yZBgDIAEoCzIULmhpZ2h3YXRlci52MS5SZWNvcmRCDAoKX3BhcnRpdGlvbiIyCgNBY2sSKwoGcmVzdWx0GAEgASgLMhsuaGlnaHdhdGVyLnYxLk1lc3NhZ2VSZXN1bHQiRQoNTWVzc2FnZVJlc3VsdBINCgV2YWx1ZRgBIAEoDBIUCgxjb250ZW50X3R5cGUYAiABKAkSDwoHa2VlcF9tcxgDIAEoBCIZCgdSZWxlYXNlEg4KBnVuc2VudBgBIAEoCCJGCgRGYWlsEg4KBnJlYXNvbhgBIAEoCRIbCg5yZXRyeV9hZnRlcl9tcxgCIAEoBEgAiAEBQhEKD19yZXRyeV9hZnRlcl9tcyIYCgZSZWplY3QSDgoGcmVhc29uGAEgASgJIhoKBkV4dGVuZBIQCghsZWFzZV9tcxgBIAEoBCLTAQoMV29ya1Jlc3BvbnNlEi4KCG1lc3NhZ2VzGAEgASgLMhouaGlnaHdhdGVyLnYxLldvcmtNZXNzYWdlc0gAEi0KB3NldHRsZWQYAiABKAsyGi5oaWdod2F0ZXIudjEuU2V0dGxlZEJhdGNoSAASMAoJYXZhaWxhYmxlGAMgASgLMhsuaGlnaHdhdGVyLnYxLldvcmtBdmFpbGFibGVIABIqCgZvcGVuZWQYBCABKAsyGC5oaWdod2F0ZXIudjEuV29ya09wZW5lZEgAQgYKBGtpbmQiQgoKV29ya09wZW5lZBIOCgZ3b3JrZXIYASABKAkSEgoKcGFydGl0aW9ucxgCIAEoDRIQCghsZWFzZV9tcxgDIAEoBCI8CgxXb3JrTWVzc2FnZXMSLAoIbWVzc2FnZXMYASADKAsyGi5oaWdod2F0ZXIudjEuUXVldWVNZXNzYWdlIg8KDVdvcmtBdmFpbGFibGUiiAEKDFF1ZXVlTWVzc2FnZRINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SJAoGcmVjb3JkGAMgASgLMhQuaGlnaHdhdGVyLnYxLlJlY29yZBIPCgdhdHRlbXB0GAQgASgNEg0KBXRva2VuGAUgASgMEhAKCGxlYXNlX21zGAYgASgEIkcKDFNldHRsZWRCYXRjaBIPCgdyZXF1ZXN0GAEgASgEEiYKB3Jlc3VsdHMYAiADKAsyFS5oaWdod2F0ZXIudjEuU2V0dGxlZCKUAQoHU2V0dGxlZBIpCgVzdGF0ZRgBIAEoDjIaLmhpZ2h3YXRlci52MS5TZXR0bGVkU3RhdGUSEAoIYXR0ZW1wdHMYAiABKA0SFgoOcmV0cnlfYWZ0ZXJfbXMYAyABKAQSEAoIbGVhc2VfbXMYBCABKAQSIgoFZXJyb3IYBSABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3Ii1gEKDFF1ZXVlQmFja29mZhIpCgRub25lGAEgASgLMhkuaGlnaHdhdGVyLnYxLkJhY2tvZmZOb25lSAASKwoFZml4ZWQYAiABKAsyGi5oaWdod2F0ZXIudjEuQmFja29mZkZpeGVkSAASLQoGbGluZWFyGAMgASgLMhsuaGlnaHdhdGVyLnYxLkJhY2tvZmZMaW5lYXJIABI3CgtleHBvbmVudGlhbBgEIAEoCzIgLmhpZ2h3YXRlci52MS5CYWNrb2ZmRXhwb25lbnRpYWxIAEIGCgRraW5kIg0KC0JhY2tvZmZOb25lIiAKDEJhY2tvZmZGaXhlZBIQCghwYXVzZV9tcxgBIAEoBCIwCg1CYWNrb2ZmTGluZWFyEg8KB3N0ZXBfbXMYASABKAQSDgoGY2FwX21zGAIgASgEIjYKEkJhY2tvZmZFeHBvbmVudGlhbBIQCghmaXJzdF9tcxgBIAEoBBIOCgZjYXBfbXMYAiABKAQieQoMUXVldWVCcmVha2VyEg4KBmlzX29mZhgBIAEoCBIYChBmYWlsdXJlc19wZXJjZW50GAIgASgNEhQKDG91dGNvbWVzX21pbhgDIAEoDRIRCgl3aW5kb3dfbXMYBCABKAQSFgoOcHJvYmVfYWZ0ZXJfbXMYBSABKAQi0QQKDVF1ZXVlU2V0dGluZ3MSFQoIbGVhc2VfbXMYASABKARIAIgBARIfChJsZWFzZV90b3RhbF9tc19tYXgYAiABKARIAYgBARIZCgxhdHRlbXB0c19tYXgYAyABKA1IAogBARIrCgdiYWNrb2ZmGAQgASgLMhouaGlnaHdhdGVyLnYxLlF1ZXVlQmFja29mZhInCgVvcmRlchgFIAEoDjIYLmhpZ2h3YXRlci52MS5RdWV1ZU9yZGVyEhoKDWluX2ZsaWdodF9tYXgYBiABKA1IA4gBARIhChR3b3JrZXJfaW5fZmxpZ2h0X21heBgHIAEoDUgEiAEBEhkKDG9sZGVzdF9ldmVyeRgIIAEoDUgFiAEBEhcKCmxvb2tfYWhlYWQYCSABKA1IBogBARIYCgtlbnRyaWVzX21heBgKIAEoDUgHiAEBEhUKCGRlYWRfbWF4GAsgASgNSAiIAQESKQoJb25fZXhwaXJ5GAwgASgOMhYuaGlnaHdhdGVyLnYxLk9uRXhwaXJ5EisKB2JyZWFrZXIYDSABKAsyGi5oaWdod2F0ZXIudjEuUXVldWVCcmVha2VyQgsKCV9sZWFzZV9tc0IVChNfbGVhc2VfdG90YWxfbXNfbWF4Qg8KDV9hdHRlbXB0c19tYXhCEAoOX2luX2ZsaWdodF9tYXhCFwoVX3dvcmtlcl9pbl9mbGlnaHRfbWF4Qg8KDV9vbGRlc3RfZXZlcnlCDQoLX2xvb2tfYWhlYWRCDgoMX2VudHJpZXNfbWF4QgsKCV9kZWFkX21heCKBAgoPU2V0UXVldWVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEi0KCHNldHRpbmdzGAMgASgLMhsuaGlnaHdhdGVyLnYxLlF1ZXVlU2V0dGluZ3MSEAoIZnJvbV9lbmQYBCABKAgSFgoJcGFydGl0aW9uGAUgASgNSACIAQESEgoKaWZfbWlzc2luZxgGIAEoCBIfChJzaGFyZV9zdGFydF9vZmZzZXQYByABKANIAYgBARIdChVzaGFyZV9zdGFydF9pc19jb3BpZWQYCCABKAhCDAoKX3BhcnRpdGlvbkIVChNfc2hhcmVfc3RhcnRfb2Zmc2V0IlEKEFNldFF1ZXVlUmVzcG9uc2USLQoIc2V0dGluZ3MYASABKAsyGy5oaWdod2F0ZXIudjEuUXVldWVTZXR0aW5ncxIOCgZpc19uZXcYAiABKAgitQIKDU1lc3NhZ2VTdGF0dXMSKQoFc3RhdGUYASABKA4yGi5oaWdod2F0ZXIudjEuTWVzc2FnZVN0YXRlEhAKCGF0dGVtcHRzGAIgASgNEg4KBndvcmtlchgDIAEoCRIPCgdoZWxkX21zGAQgASgEEg8KB2xlZnRfbXMYBSABKAQSFQoNZGVsaXZlcl9hdF9tcxgGIAEoAxIiCgVkZWF0aBgHIAEoCzITLmhpZ2h3YXRlci52MS5EZWF0aBIrCgdqb3VybmFsGAggAygLMhouaGlnaHdhdGVyLnYxLlF1ZXVlQXR0ZW1wdBIrCgZlbmRpbmcYCSABKA4yGy5oaWdod2F0ZXIudjEuTWVzc2FnZUVuZGluZxIUCgdkaWVkX2luGAogASgJSACIAQFCCgoIX2RpZWRfaW4iPwoFRGVhdGgSJwoFY2F1c2UYASABKA4yGC5oaWdod2F0ZXIudjEuRGVhdGhDYXVzZRINCgVhdF9tcxgCIAEoAyJiCgxRdWV1ZUF0dGVtcHQSDgoGd29ya2VyGAEgASgJEg0KBWF0X21zGAIgASgDEhMKC2R1cmF0aW9uX21zGAMgASgEEg4KBnJlYXNvbhgEIAEoCRIOCgZudW1iZXIYBSABKA0igAEKFkRlc2NyaWJlTWVzc2FnZVJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSEQoJcGFydGl0aW9uGAMgASgNEg4KBm9mZnNldBgEIAEoAxITCgt3YWl0X21zX21heBgFIAEoDRIQCgh0b3BpY19pZBgGIAEoCSJzChdEZXNjcmliZU1lc3NhZ2VSZXNwb25zZRIrCgZzdGF0dXMYASABKAsyGy5oaWdod2F0ZXIudjEuTWVzc2FnZVN0YXR1cxIrCgZyZXN1bHQYAiABKAsyGy5oaWdod2F0ZXIudjEuTWVzc2FnZVJlc3VsdCrUAQoMU2V0dGxlZFN0YXRlEh0KGVNFVFRMRURfU1RBVEVfVU5TUEVDSUZJRUQQABIXChNTRVRUTEVEX1NUQVRFX0FDS0VEEAESHgoaU0VUVExFRF9TVEFURV9BTFJFQURZX0RPTkUQAhIaChZTRVRUTEVEX1NUQVRFX1JFTEVBU0VEEAMSHAoYU0VUVExFRF9TVEFURV9XSUxMX1JFVFJZEAQSFgoSU0VUVExFRF9TVEFURV9ERUFEEAUSGgoWU0VUVExFRF9TVEFURV9FWFRFTkRFRBAGKm8KClF1ZXVlT3JkZXISGwoXUVVFVUVfT1JERVJfVU5TUEVDSUZJRUQQABIUChBRVUVVRV9PUkRFUl9OT05FEAESEwoPUVVFVUVfT1JERVJfS0VZEAISGQoVUVVFVUVfT1JERVJfUEFSVElUSU9OEAMqTQoIT25FeHBpcnkSGQoVT05fRVhQSVJZX1VOU1BFQ0lGSUVEEAASEgoOT05fRVhQSVJZX0RFQUQQARISCg5PTl9FWFBJUllfRFJPUBACKp0CCgxNZXNzYWdlU3RhdGUSHQoZTUVTU0FHRV9TVEFURV9VTlNQRUNJRklFRBAAEhYKEk1FU1NBR0VfU1RBVEVfRE9ORRABEhYKEk1FU1NBR0VfU1RBVEVfREVBRBACEhgKFE1FU1NBR0VfU1RBVEVfVU5TRUVOEAMSFwoTTUVTU0FHRV9TVEFURV9SRUFEWRAEEh8KG01FU1NBR0VfU1RBVEVfV0FJVFNfRk9SX0tFWRAFEhkKFU1FU1NBR0VfU1RBVEVfREVMQVlFRBAGEhkKFU1FU1NBR0VfU1RBVEVfUkVTVElORxAHEhgKFE1FU1NBR0VfU1RBVEVfTEVBU0VEEAgSGgoWTUVTU0FHRV9TVEFURV9TRVRUTElORxAJKvUBCg1NZXNzYWdlRW5kaW5nEh4KGk1FU1NBR0VfRU5ESU5HX1VOU1BFQ0lGSUVEEAASGAoUTUVTU0FHRV9FTkRJTkdfQUNLRUQQARIaChZNRVNTQUdFX0VORElOR19EUk9QUEVEEAISHAoYTUVTU0FHRV9FTkRJTkdfQ0FOQ0VMTEVEEAMSGgoWTUVTU0FHRV9FTkRJTkdfRVhQSVJFRBAEEhoKFk1FU1NBR0VfRU5ESU5HX1RSSU1NRUQQBRIaChZNRVNTQUdFX0VORElOR19TS0lQUEVEEAYSHAoYTUVTU0FHRV9FTkRJTkdfRk9SR09UVEVOEAcqdgoKRGVhdGhDYXVzZRIbChdERUFUSF9DQVVTRV9VTlNQRUNJRklFRBAAEhgKFERFQVRIX0NBVVNFX0FUVEVNUFRTEAESGAoUREVBVEhfQ0FVU0VfUkVKRUNURUQQAhIXChNERUFUSF9DQVVTRV9FWFBJUkVEEAMy/AEKDFF1ZXVlU2VydmljZRJBCgRXb3JrEhkuaGlnaHdhdGVyLnYxLldvcmtSZXF1ZXN0GhouaGlnaHdhdGVyLnYxLldvcmtSZXNwb25zZSgBMAESSQoIU2V0UXVldWUSHS5oaWdod2F0ZXIudjEuU2V0UXVldWVSZXF1ZXN0Gh4uaGlnaHdhdGVyLnYxLlNldFF1ZXVlUmVzcG9uc2USXgoPRGVzY3JpYmVNZXNzYWdlEiQuaGlnaHdhdGVyLnYxLkRlc2NyaWJlTWVzc2FnZVJlcXVlc3QaJS5oaWdod2F0ZXIudjEuRGVzY3JpYmVNZXNzYWdlUmVzcG9uc2ViBnByb3RvMw", [file_highwater_v1_common]);
+  fileDesc("ChhoaWdod2F0ZXIvdjEvcXVldWUucHJvdG8SDGhpZ2h3YXRlci52MSLrAQoLV29ya1JlcXVlc3QSJgoEb3BlbhgBIAEoCzIWLmhpZ2h3YXRlci52MS5Xb3JrT3BlbkgAEi0KBmNyZWRpdBgCIAEoCzIbLmhpZ2h3YXRlci52MS5NZXNzYWdlQ3JlZGl0SAASKwoGc2V0dGxlGAMgASgLMhkuaGlnaHdhdGVyLnYxLlNldHRsZUJhdGNoSAASKAoFZHJhaW4YBCABKAsyFy5oaWdod2F0ZXIudjEuV29ya0RyYWluSAASJgoEa2VlcBgFIAEoCzIWLmhpZ2h3YXRlci52MS5Xb3JrS2VlcEgAQgYKBGtpbmQixAEKCFdvcmtPcGVuEg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEg4KBndvcmtlchgDIAEoCRIOCgZjcmVkaXQYBCABKA0SFgoJcGFydGl0aW9uGAUgASgNSACIAQESFQoNY3JlZGl0X2xhcHNlcxgGIAEoCBIWCg5rZWVwc19tZXNzYWdlcxgHIAEoCBIRCglpc19waW5uZWQYKCABKAgSEgoKaXNfcG9sbGluZxgpIAEoCEIMCgpfcGFydGl0aW9uIjQKDU1lc3NhZ2VDcmVkaXQSEAoIbWVzc2FnZXMYASABKA0SEQoJYnl0ZXNfbWF4GAIgASgNIgsKCVdvcmtEcmFpbiIKCghXb3JrS2VlcCJHCgtTZXR0bGVCYXRjaBIPCgdyZXF1ZXN0GAEgASgEEicKCG91dGNvbWVzGAIgAygLMhUuaGlnaHdhdGVyLnYxLk91dGNvbWUimAIKB091dGNvbWUSDQoFdG9rZW4YASABKAwSIAoDYWNrGAIgASgLMhEuaGlnaHdhdGVyLnYxLkFja0gAEigKB3JlbGVhc2UYAyABKAsyFS5oaWdod2F0ZXIudjEuUmVsZWFzZUgAEiIKBGZhaWwYBCABKAsyEi5oaWdod2F0ZXIudjEuRmFpbEgAEiYKBnJlamVjdBgFIAEoCzIULmhpZ2h3YXRlci52MS5SZWplY3RIABImCgZleHRlbmQYBiABKAsyFC5oaWdod2F0ZXIudjEuRXh0ZW5kSAASNgoPYWNrX2FuZF9wdWJsaXNoGAcgASgLMhsuaGlnaHdhdGVyLnYxLkFja0FuZFB1Ymxpc2hIAEIGCgRraW5kIkAKDUFja0FuZFB1Ymxpc2gSLwoMcHVibGljYXRpb25zGAEgAygLMhkuaGlnaHdhdGVyLnYxLlB1YmxpY2F0aW9uImgKC1B1YmxpY2F0aW9uEg0KBXRvcGljGAEgASgJEhYKCXBhcnRpdGlvbhgCIAEoDUgAiAEBEiQKBnJlY29yZBgDIAEoCzIULmhpZ2h3YXRlci52MS5SZWNvcmRCDAoKX3BhcnRpdGlvbiIyCgNBY2sSKwoGcmVzdWx0GAEgASgLMhsuaGlnaHdhdGVyLnYxLk1lc3NhZ2VSZXN1bHQiRQoNTWVzc2FnZVJlc3VsdBINCgV2YWx1ZRgBIAEoDBIUCgxjb250ZW50X3R5cGUYAiABKAkSDwoHa2VlcF9tcxgDIAEoBCIZCgdSZWxlYXNlEg4KBnVuc2VudBgBIAEoCCJGCgRGYWlsEg4KBnJlYXNvbhgBIAEoCRIbCg5yZXRyeV9hZnRlcl9tcxgCIAEoBEgAiAEBQhEKD19yZXRyeV9hZnRlcl9tcyIYCgZSZWplY3QSDgoGcmVhc29uGAEgASgJIhoKBkV4dGVuZBIQCghsZWFzZV9tcxgBIAEoBCLTAQoMV29ya1Jlc3BvbnNlEi4KCG1lc3NhZ2VzGAEgASgLMhouaGlnaHdhdGVyLnYxLldvcmtNZXNzYWdlc0gAEi0KB3NldHRsZWQYAiABKAsyGi5oaWdod2F0ZXIudjEuU2V0dGxlZEJhdGNoSAASMAoJYXZhaWxhYmxlGAMgASgLMhsuaGlnaHdhdGVyLnYxLldvcmtBdmFpbGFibGVIABIqCgZvcGVuZWQYBCABKAsyGC5oaWdod2F0ZXIudjEuV29ya09wZW5lZEgAQgYKBGtpbmQiQgoKV29ya09wZW5lZBIOCgZ3b3JrZXIYASABKAkSEgoKcGFydGl0aW9ucxgCIAEoDRIQCghsZWFzZV9tcxgDIAEoBCI8CgxXb3JrTWVzc2FnZXMSLAoIbWVzc2FnZXMYASADKAsyGi5oaWdod2F0ZXIudjEuUXVldWVNZXNzYWdlIg8KDVdvcmtBdmFpbGFibGUiiAEKDFF1ZXVlTWVzc2FnZRINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKA0SJAoGcmVjb3JkGAMgASgLMhQuaGlnaHdhdGVyLnYxLlJlY29yZBIPCgdhdHRlbXB0GAQgASgNEg0KBXRva2VuGAUgASgMEhAKCGxlYXNlX21zGAYgASgEIkcKDFNldHRsZWRCYXRjaBIPCgdyZXF1ZXN0GAEgASgEEiYKB3Jlc3VsdHMYAiADKAsyFS5oaWdod2F0ZXIudjEuU2V0dGxlZCKUAQoHU2V0dGxlZBIpCgVzdGF0ZRgBIAEoDjIaLmhpZ2h3YXRlci52MS5TZXR0bGVkU3RhdGUSEAoIYXR0ZW1wdHMYAiABKA0SFgoOcmV0cnlfYWZ0ZXJfbXMYAyABKAQSEAoIbGVhc2VfbXMYBCABKAQSIgoFZXJyb3IYBSABKAsyEy5oaWdod2F0ZXIudjEuRXJyb3IijwEKDlJlY2VpdmVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEg4KBndvcmtlchgDIAEoCRIUCgxtZXNzYWdlc19tYXgYBCABKA0SEwoLd2FpdF9tc19tYXgYBSABKA0SFgoJcGFydGl0aW9uGAYgASgNSACIAQFCDAoKX3BhcnRpdGlvbiI/Cg9SZWNlaXZlUmVzcG9uc2USLAoIbWVzc2FnZXMYASADKAsyGi5oaWdod2F0ZXIudjEuUXVldWVNZXNzYWdlImYKDVNldHRsZVJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSDgoGd29ya2VyGAMgASgJEicKCG91dGNvbWVzGAQgAygLMhUuaGlnaHdhdGVyLnYxLk91dGNvbWUiOAoOU2V0dGxlUmVzcG9uc2USJgoHcmVzdWx0cxgBIAMoCzIVLmhpZ2h3YXRlci52MS5TZXR0bGVkItYBCgxRdWV1ZUJhY2tvZmYSKQoEbm9uZRgBIAEoCzIZLmhpZ2h3YXRlci52MS5CYWNrb2ZmTm9uZUgAEisKBWZpeGVkGAIgASgLMhouaGlnaHdhdGVyLnYxLkJhY2tvZmZGaXhlZEgAEi0KBmxpbmVhchgDIAEoCzIbLmhpZ2h3YXRlci52MS5CYWNrb2ZmTGluZWFySAASNwoLZXhwb25lbnRpYWwYBCABKAsyIC5oaWdod2F0ZXIudjEuQmFja29mZkV4cG9uZW50aWFsSABCBgoEa2luZCINCgtCYWNrb2ZmTm9uZSIgCgxCYWNrb2ZmRml4ZWQSEAoIcGF1c2VfbXMYASABKAQiMAoNQmFja29mZkxpbmVhchIPCgdzdGVwX21zGAEgASgEEg4KBmNhcF9tcxgCIAEoBCI2ChJCYWNrb2ZmRXhwb25lbnRpYWwSEAoIZmlyc3RfbXMYASABKAQSDgoGY2FwX21zGAIgASgEInkKDFF1ZXVlQnJlYWtlchIOCgZpc19vZmYYASABKAgSGAoQZmFpbHVyZXNfcGVyY2VudBgCIAEoDRIUCgxvdXRjb21lc19taW4YAyABKA0SEQoJd2luZG93X21zGAQgASgEEhYKDnByb2JlX2FmdGVyX21zGAUgASgEItEECg1RdWV1ZVNldHRpbmdzEhUKCGxlYXNlX21zGAEgASgESACIAQESHwoSbGVhc2VfdG90YWxfbXNfbWF4GAIgASgESAGIAQESGQoMYXR0ZW1wdHNfbWF4GAMgASgNSAKIAQESKwoHYmFja29mZhgEIAEoCzIaLmhpZ2h3YXRlci52MS5RdWV1ZUJhY2tvZmYSJwoFb3JkZXIYBSABKA4yGC5oaWdod2F0ZXIudjEuUXVldWVPcmRlchIaCg1pbl9mbGlnaHRfbWF4GAYgASgNSAOIAQESIQoUd29ya2VyX2luX2ZsaWdodF9tYXgYByABKA1IBIgBARIZCgxvbGRlc3RfZXZlcnkYCCABKA1IBYgBARIXCgpsb29rX2FoZWFkGAkgASgNSAaIAQESGAoLZW50cmllc19tYXgYCiABKA1IB4gBARIVCghkZWFkX21heBgLIAEoDUgIiAEBEikKCW9uX2V4cGlyeRgMIAEoDjIWLmhpZ2h3YXRlci52MS5PbkV4cGlyeRIrCgdicmVha2VyGA0gASgLMhouaGlnaHdhdGVyLnYxLlF1ZXVlQnJlYWtlckILCglfbGVhc2VfbXNCFQoTX2xlYXNlX3RvdGFsX21zX21heEIPCg1fYXR0ZW1wdHNfbWF4QhAKDl9pbl9mbGlnaHRfbWF4QhcKFV93b3JrZXJfaW5fZmxpZ2h0X21heEIPCg1fb2xkZXN0X2V2ZXJ5Qg0KC19sb29rX2FoZWFkQg4KDF9lbnRyaWVzX21heEILCglfZGVhZF9tYXgigQIKD1NldFF1ZXVlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRItCghzZXR0aW5ncxgDIAEoCzIbLmhpZ2h3YXRlci52MS5RdWV1ZVNldHRpbmdzEhAKCGZyb21fZW5kGAQgASgIEhYKCXBhcnRpdGlvbhgFIAEoDUgAiAEBEhIKCmlmX21pc3NpbmcYBiABKAgSHwoSc2hhcmVfc3RhcnRfb2Zmc2V0GAcgASgDSAGIAQESHQoVc2hhcmVfc3RhcnRfaXNfY29waWVkGAggASgIQgwKCl9wYXJ0aXRpb25CFQoTX3NoYXJlX3N0YXJ0X29mZnNldCJRChBTZXRRdWV1ZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsuaGlnaHdhdGVyLnYxLlF1ZXVlU2V0dGluZ3MSDgoGaXNfbmV3GAIgASgIIlgKEkRlbGV0ZVF1ZXVlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIWCglwYXJ0aXRpb24YAyABKA1IAIgBAUIMCgpfcGFydGl0aW9uIhUKE0RlbGV0ZVF1ZXVlUmVzcG9uc2UibgoRUHVyZ2VRdWV1ZVJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSFgoJcGFydGl0aW9uGAMgASgNSACIAQESFQoNdmFsaWRhdGVfb25seRgEIAEoCEIMCgpfcGFydGl0aW9uIiQKElB1cmdlUXVldWVSZXNwb25zZRIOCgZwdXJnZWQYASABKAQiXQoRTGlzdFF1ZXVlc1JlcXVlc3QSDQoFdG9waWMYASABKAkSFgoJcGFydGl0aW9uGAIgASgNSACIAQESEwoLd2l0aF9jb3VudHMYAyABKAhCDAoKX3BhcnRpdGlvbiJTChJMaXN0UXVldWVzUmVzcG9uc2USKgoGcXVldWVzGAEgAygLMhouaGlnaHdhdGVyLnYxLlF1ZXVlTGlzdGluZxIRCglvbWlzc2lvbnMYAiADKAkitAEKDFF1ZXVlTGlzdGluZxINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIMCgRuYW1lGAMgASgJEgwKBGtpbmQYBCABKAkSDQoFdmhvc3QYBSABKAkSEwoGdHRsX21zGAYgASgESACIAQESKwoGY291bnRzGAcgASgLMhsuaGlnaHdhdGVyLnYxLlF1ZXVlT3ZlcnZpZXcSDgoGc3RyZWFtGAggASgJQgkKB190dGxfbXMivQEKDVF1ZXVlT3ZlcnZpZXcSCwoDZHVlGAEgASgEEg8KB2RlbGF5ZWQYAiABKAQSDgoGbGVhc2VkGAMgASgEEgwKBGRlYWQYBCABKAQSFAoHd29ya2VycxgFIAEoDUgAiAEBEg0KBXN0YXRlGAYgASgJEhoKDW9sZGVzdF9hZ2VfbXMYByABKARIAYgBARIRCglhdHRlbnRpb24YCCABKAlCCgoIX3dvcmtlcnNCEAoOX29sZGVzdF9hZ2VfbXMiWgoURGVzY3JpYmVRdWV1ZVJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSFgoJcGFydGl0aW9uGAMgASgNSACIAQFCDAoKX3BhcnRpdGlvbiL4AQoVRGVzY3JpYmVRdWV1ZVJlc3BvbnNlEg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEi0KCHNldHRpbmdzGAMgASgLMhsuaGlnaHdhdGVyLnYxLlF1ZXVlU2V0dGluZ3MSMAoKcGFydGl0aW9ucxgEIAMoCzIcLmhpZ2h3YXRlci52MS5RdWV1ZVBhcnRpdGlvbhIUCgd3b3JrZXJzGCggASgNSACIAQESIwoWc2hhcmVfZmlyc3RfcGFydGl0aW9ucxgpIAEoDUgBiAEBQgoKCF93b3JrZXJzQhkKF19zaGFyZV9maXJzdF9wYXJ0aXRpb25zIk8KClF1ZXVlUGF1c2USIgoCYnkYASABKA4yFi5oaWdod2F0ZXIudjEuUGF1c2VkQnkSDQoFYXRfbXMYAiABKAMSDgoGcmVhc29uGAMgASgJIvADCg5RdWV1ZVBhcnRpdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDwoHd2FpdGluZxgCIAEoBBINCgVyZWFkeRgDIAEoBBIPCgdibG9ja2VkGAQgASgEEg8KB2RlbGF5ZWQYBSABKAQSDwoHcmVzdGluZxgGIAEoBBIOCgZsZWFzZWQYByABKAQSDAoEZGVhZBgIIAEoBBIOCgZ1bnNlZW4YCSABKAQSDQoFYWNrZWQYCiABKAQSDwoHZHJvcHBlZBgLIAEoBBIPCgd0cmltbWVkGAwgASgEEg8KB3dvcmtlcnMYDSABKA0SHgoRY29ubmVjdGVkX3dvcmtlcnMYKCABKA1IAIgBARIWCg5waW5uZWRfd29ya2VycxgpIAEoDRIPCgdpc19mdWxsGA4gASgIEicKBXBhdXNlGA8gASgLMhguaGlnaHdhdGVyLnYxLlF1ZXVlUGF1c2USGgoNb2xkZXN0X29mZnNldBgQIAEoA0gBiAEBEhoKDW9sZGVzdF9hZ2VfbXMYESABKARIAogBARITCgtkb25lX3JhbmdlcxgSIAEoDRIPCgdsb2dfZW5kGBMgASgDQhQKEl9jb25uZWN0ZWRfd29ya2Vyc0IQCg5fb2xkZXN0X29mZnNldEIQCg5fb2xkZXN0X2FnZV9tcyK1AgoNTWVzc2FnZVN0YXR1cxIpCgVzdGF0ZRgBIAEoDjIaLmhpZ2h3YXRlci52MS5NZXNzYWdlU3RhdGUSEAoIYXR0ZW1wdHMYAiABKA0SDgoGd29ya2VyGAMgASgJEg8KB2hlbGRfbXMYBCABKAQSDwoHbGVmdF9tcxgFIAEoBBIVCg1kZWxpdmVyX2F0X21zGAYgASgDEiIKBWRlYXRoGAcgASgLMhMuaGlnaHdhdGVyLnYxLkRlYXRoEisKB2pvdXJuYWwYCCADKAsyGi5oaWdod2F0ZXIudjEuUXVldWVBdHRlbXB0EisKBmVuZGluZxgJIAEoDjIbLmhpZ2h3YXRlci52MS5NZXNzYWdlRW5kaW5nEhQKB2RpZWRfaW4YCiABKAlIAIgBAUIKCghfZGllZF9pbiI/CgVEZWF0aBInCgVjYXVzZRgBIAEoDjIYLmhpZ2h3YXRlci52MS5EZWF0aENhdXNlEg0KBWF0X21zGAIgASgDImIKDFF1ZXVlQXR0ZW1wdBIOCgZ3b3JrZXIYASABKAkSDQoFYXRfbXMYAiABKAMSEwoLZHVyYXRpb25fbXMYAyABKAQSDgoGcmVhc29uGAQgASgJEg4KBm51bWJlchgFIAEoDSLAAQoQUGVla1F1ZXVlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIWCglwYXJ0aXRpb24YAyABKA1IAIgBARIRCgRmcm9tGAQgASgDSAGIAQESFAoMbWVzc2FnZXNfbWF4GAUgASgNEhQKDHdpdGhfcmVjb3JkcxgGIAEoCBIUCgdkZWxheWVkGCggASgISAKIAQFCDAoKX3BhcnRpdGlvbkIHCgVfZnJvbUIKCghfZGVsYXllZCJUChFQZWVrUXVldWVSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLmhpZ2h3YXRlci52MS5QZWVrZWRNZXNzYWdlEhAKCGhhc19tb3JlGAIgASgIIpcBCg1QZWVrZWRNZXNzYWdlEhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAMSEAoIcHJpb3JpdHkYAyABKA0SKwoGc3RhdHVzGAQgASgLMhsuaGlnaHdhdGVyLnYxLk1lc3NhZ2VTdGF0dXMSJAoGcmVjb3JkGAUgASgLMhQuaGlnaHdhdGVyLnYxLlJlY29yZCJnChFQYXVzZVF1ZXVlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFgoJcGFydGl0aW9uGAQgASgNSACIAQFCDAoKX3BhcnRpdGlvbiIUChJQYXVzZVF1ZXVlUmVzcG9uc2UiWAoSUmVzdW1lUXVldWVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEg0KBWdyb3VwGAIgASgJEhYKCXBhcnRpdGlvbhgDIAEoDUgAiAEBQgwKCl9wYXJ0aXRpb24iFQoTUmVzdW1lUXVldWVSZXNwb25zZSJrChFSZXNjaGVkdWxlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIRCglwYXJ0aXRpb24YAyABKA0SDgoGb2Zmc2V0GAQgASgDEhUKDWRlbGl2ZXJfYXRfbXMYBSABKAMiFAoSUmVzY2hlZHVsZVJlc3BvbnNlIlAKDUNhbmNlbFJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSEQoJcGFydGl0aW9uGAMgASgNEg4KBm9mZnNldBgEIAEoAyIQCg5DYW5jZWxSZXNwb25zZSLyAgoKRGVhZEZpbHRlchIWCglwYXJ0aXRpb24YASABKA1IAIgBARISCgVzdGFydBgCIAEoA0gBiAEBEhAKA2VuZBgDIAEoA0gCiAEBEg4KBnJlYXNvbhgEIAEoCRIZChFyZWFzb25faXNfcGF0dGVybhgoIAEoCBIQCgNrZXkYBSABKAxIA4gBARIcCg9kZWFkX2Zvcl9tc19taW4YBiABKARIBIgBARIcCg9kZWFkX2Zvcl9tc19tYXgYByABKARIBYgBARInCgVjYXVzZRgIIAEoDjIYLmhpZ2h3YXRlci52MS5EZWF0aENhdXNlEg8KB2RpZWRfaW4YKSABKAkSDwoHb2Zmc2V0cxgqIAMoAxISCgpjb25kaXRpb25zGCsgAygJQgwKCl9wYXJ0aXRpb25CCAoGX3N0YXJ0QgYKBF9lbmRCBgoEX2tleUISChBfZGVhZF9mb3JfbXNfbWluQhIKEF9kZWFkX2Zvcl9tc19tYXgirQEKD0xpc3REZWFkUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIoCgZmaWx0ZXIYAyABKAsyGC5oaWdod2F0ZXIudjEuRGVhZEZpbHRlchIUCgxtZXNzYWdlc19tYXgYBCABKA0SFAoMd2l0aF9yZWNvcmRzGAUgASgIEiYKBGZyb20YBiABKAsyGC5oaWdod2F0ZXIudjEuRGVhZEN1cnNvciJ5ChBMaXN0RGVhZFJlc3BvbnNlEisKCG1lc3NhZ2VzGAEgAygLMhkuaGlnaHdhdGVyLnYxLkRlYWRNZXNzYWdlEhAKCGhhc19tb3JlGAIgASgIEiYKBG5leHQYAyABKAsyGC5oaWdod2F0ZXIudjEuRGVhZEN1cnNvciKSAQoLRGVhZE1lc3NhZ2USEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoAxIrCgZzdGF0dXMYAyABKAsyGy5oaWdod2F0ZXIudjEuTWVzc2FnZVN0YXR1cxIkCgZyZWNvcmQYBCABKAsyFC5oaWdod2F0ZXIudjEuUmVjb3JkEg0KBXRvcGljGAUgASgJIt0BCg9Nb3ZlRGVhZFJlcXVlc3QSDQoFdG9waWMYASABKAkSDQoFZ3JvdXAYAiABKAkSKAoGZmlsdGVyGAMgASgLMhguaGlnaHdhdGVyLnYxLkRlYWRGaWx0ZXISFAoMbWVzc2FnZXNfbWF4GAQgASgNEhUKDXZhbGlkYXRlX29ubHkYBSABKAgSDAoEcmF0ZRgGIAEoDRImCgRmcm9tGAcgASgLMhguaGlnaHdhdGVyLnYxLkRlYWRDdXJzb3ISHwoXd2l0aF9kZWFkX2xldHRlcl9xdWV1ZXMYCCABKAgiggEKEE1vdmVEZWFkUmVzcG9uc2USEAoIbWVzc2FnZXMYASABKAQSEAoIaGFzX21vcmUYAiABKAgSJgoEbmV4dBgDIAEoCzIYLmhpZ2h3YXRlci52MS5EZWFkQ3Vyc29yEgwKBGxlZnQYBCABKAQSFAoMbGVmdF9iZWNhdXNlGAUgASgJIlUKCkRlYWRDdXJzb3ISEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoAxIVCg1zdGFydGVkX2F0X21zGAMgASgDEg0KBXRvcGljGAQgASgJIrsBCg1Mb2NhdGVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhYKCXBhcnRpdGlvbhgCIAEoDUgAiAEBEhMKBm9mZnNldBgDIAEoA0gBiAEBEhAKA2tleRgEIAEoDEgCiAEBEhIKCm1lc3NhZ2VfaWQYBSABKAkSFAoMbWVzc2FnZXNfbWF4GAYgASgNEhEKCWxvb2tfYmFjaxgHIAEoBEIMCgpfcGFydGl0aW9uQgkKB19vZmZzZXRCBgoEX2tleSJ3Cg5Mb2NhdGVSZXNwb25zZRIuCghtZXNzYWdlcxgBIAMoCzIcLmhpZ2h3YXRlci52MS5Mb2NhdGVkTWVzc2FnZRIQCghoYXNfbW9yZRgCIAEoCBIQCghzZWFyY2hlZBgDIAEoBBIRCgloYXNfb2xkZXIYBCABKAgilwEKDkxvY2F0ZWRNZXNzYWdlEhEKCXBhcnRpdGlvbhgBIAEoDRIkCgZyZWNvcmQYAiABKAsyFC5oaWdod2F0ZXIudjEuUmVjb3JkEisKBmdyb3VwcxgDIAMoCzIbLmhpZ2h3YXRlci52MS5Mb2NhdGVkU3RhdHVzEg0KBXRvcGljGAQgASgJEhAKCGlzX2ZyZWVkGAUgASgIIlkKDUxvY2F0ZWRTdGF0dXMSDQoFZ3JvdXAYASABKAkSKwoGc3RhdHVzGAIgASgLMhsuaGlnaHdhdGVyLnYxLk1lc3NhZ2VTdGF0dXMSDAoEbmFtZRgDIAEoCSKAAQoWRGVzY3JpYmVNZXNzYWdlUmVxdWVzdBINCgV0b3BpYxgBIAEoCRINCgVncm91cBgCIAEoCRIRCglwYXJ0aXRpb24YAyABKA0SDgoGb2Zmc2V0GAQgASgDEhMKC3dhaXRfbXNfbWF4GAUgASgNEhAKCHRvcGljX2lkGAYgASgJInMKF0Rlc2NyaWJlTWVzc2FnZVJlc3BvbnNlEisKBnN0YXR1cxgBIAEoCzIbLmhpZ2h3YXRlci52MS5NZXNzYWdlU3RhdHVzEisKBnJlc3VsdBgCIAEoCzIbLmhpZ2h3YXRlci52MS5NZXNzYWdlUmVzdWx0KtQBCgxTZXR0bGVkU3RhdGUSHQoZU0VUVExFRF9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1NFVFRMRURfU1RBVEVfQUNLRUQQARIeChpTRVRUTEVEX1NUQVRFX0FMUkVBRFlfRE9ORRACEhoKFlNFVFRMRURfU1RBVEVfUkVMRUFTRUQQAxIcChhTRVRUTEVEX1NUQVRFX1dJTExfUkVUUlkQBBIWChJTRVRUTEVEX1NUQVRFX0RFQUQQBRIaChZTRVRUTEVEX1NUQVRFX0VYVEVOREVEEAYqbwoKUXVldWVPcmRlchIbChdRVUVVRV9PUkRFUl9VTlNQRUNJRklFRBAAEhQKEFFVRVVFX09SREVSX05PTkUQARITCg9RVUVVRV9PUkRFUl9LRVkQAhIZChVRVUVVRV9PUkRFUl9QQVJUSVRJT04QAypNCghPbkV4cGlyeRIZChVPTl9FWFBJUllfVU5TUEVDSUZJRUQQABISCg5PTl9FWFBJUllfREVBRBABEhIKDk9OX0VYUElSWV9EUk9QEAIqVAoIUGF1c2VkQnkSGQoVUEFVU0VEX0JZX1VOU1BFQ0lGSUVEEAASFgoSUEFVU0VEX0JZX09QRVJBVE9SEAESFQoRUEFVU0VEX0JZX0JSRUFLRVIQAiqdAgoMTWVzc2FnZVN0YXRlEh0KGU1FU1NBR0VfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJNRVNTQUdFX1NUQVRFX0RPTkUQARIWChJNRVNTQUdFX1NUQVRFX0RFQUQQAhIYChRNRVNTQUdFX1NUQVRFX1VOU0VFThADEhcKE01FU1NBR0VfU1RBVEVfUkVBRFkQBBIfChtNRVNTQUdFX1NUQVRFX1dBSVRTX0ZPUl9LRVkQBRIZChVNRVNTQUdFX1NUQVRFX0RFTEFZRUQQBhIZChVNRVNTQUdFX1NUQVRFX1JFU1RJTkcQBxIYChRNRVNTQUdFX1NUQVRFX0xFQVNFRBAIEhoKFk1FU1NBR0VfU1RBVEVfU0VUVExJTkcQCSr1AQoNTWVzc2FnZUVuZGluZxIeChpNRVNTQUdFX0VORElOR19VTlNQRUNJRklFRBAAEhgKFE1FU1NBR0VfRU5ESU5HX0FDS0VEEAESGgoWTUVTU0FHRV9FTkRJTkdfRFJPUFBFRBACEhwKGE1FU1NBR0VfRU5ESU5HX0NBTkNFTExFRBADEhoKFk1FU1NBR0VfRU5ESU5HX0VYUElSRUQQBBIaChZNRVNTQUdFX0VORElOR19UUklNTUVEEAUSGgoWTUVTU0FHRV9FTkRJTkdfU0tJUFBFRBAGEhwKGE1FU1NBR0VfRU5ESU5HX0ZPUkdPVFRFThAHKnYKCkRlYXRoQ2F1c2USGwoXREVBVEhfQ0FVU0VfVU5TUEVDSUZJRUQQABIYChRERUFUSF9DQVVTRV9BVFRFTVBUUxABEhgKFERFQVRIX0NBVVNFX1JFSkVDVEVEEAISFwoTREVBVEhfQ0FVU0VfRVhQSVJFRBADMocLCgxRdWV1ZVNlcnZpY2USQQoEV29yaxIZLmhpZ2h3YXRlci52MS5Xb3JrUmVxdWVzdBoaLmhpZ2h3YXRlci52MS5Xb3JrUmVzcG9uc2UoATABEkYKB1JlY2VpdmUSHC5oaWdod2F0ZXIudjEuUmVjZWl2ZVJlcXVlc3QaHS5oaWdod2F0ZXIudjEuUmVjZWl2ZVJlc3BvbnNlEkMKBlNldHRsZRIbLmhpZ2h3YXRlci52MS5TZXR0bGVSZXF1ZXN0GhwuaGlnaHdhdGVyLnYxLlNldHRsZVJlc3BvbnNlEkkKCFNldFF1ZXVlEh0uaGlnaHdhdGVyLnYxLlNldFF1ZXVlUmVxdWVzdBoeLmhpZ2h3YXRlci52MS5TZXRRdWV1ZVJlc3BvbnNlElIKC0RlbGV0ZVF1ZXVlEiAuaGlnaHdhdGVyLnYxLkRlbGV0ZVF1ZXVlUmVxdWVzdBohLmhpZ2h3YXRlci52MS5EZWxldGVRdWV1ZVJlc3BvbnNlEk8KClB1cmdlUXVldWUSHy5oaWdod2F0ZXIudjEuUHVyZ2VRdWV1ZVJlcXVlc3QaIC5oaWdod2F0ZXIudjEuUHVyZ2VRdWV1ZVJlc3BvbnNlEk8KCkxpc3RRdWV1ZXMSHy5oaWdod2F0ZXIudjEuTGlzdFF1ZXVlc1JlcXVlc3QaIC5oaWdod2F0ZXIudjEuTGlzdFF1ZXVlc1Jlc3BvbnNlElgKDURlc2NyaWJlUXVldWUSIi5oaWdod2F0ZXIudjEuRGVzY3JpYmVRdWV1ZVJlcXVlc3QaIy5oaWdod2F0ZXIudjEuRGVzY3JpYmVRdWV1ZVJlc3BvbnNlEkwKCVBlZWtRdWV1ZRIeLmhpZ2h3YXRlci52MS5QZWVrUXVldWVSZXF1ZXN0Gh8uaGlnaHdhdGVyLnYxLlBlZWtRdWV1ZVJlc3BvbnNlEk8KClBhdXNlUXVldWUSHy5oaWdod2F0ZXIudjEuUGF1c2VRdWV1ZVJlcXVlc3QaIC5oaWdod2F0ZXIudjEuUGF1c2VRdWV1ZVJlc3BvbnNlElIKC1Jlc3VtZVF1ZXVlEiAuaGlnaHdhdGVyLnYxLlJlc3VtZVF1ZXVlUmVxdWVzdBohLmhpZ2h3YXRlci52MS5SZXN1bWVRdWV1ZVJlc3BvbnNlEk8KClJlc2NoZWR1bGUSHy5oaWdod2F0ZXIudjEuUmVzY2hlZHVsZVJlcXVlc3QaIC5oaWdod2F0ZXIudjEuUmVzY2hlZHVsZVJlc3BvbnNlEkMKBkNhbmNlbBIbLmhpZ2h3YXRlci52MS5DYW5jZWxSZXF1ZXN0GhwuaGlnaHdhdGVyLnYxLkNhbmNlbFJlc3BvbnNlEkkKCExpc3REZWFkEh0uaGlnaHdhdGVyLnYxLkxpc3REZWFkUmVxdWVzdBoeLmhpZ2h3YXRlci52MS5MaXN0RGVhZFJlc3BvbnNlEkgKB1JlZHJpdmUSHS5oaWdod2F0ZXIudjEuTW92ZURlYWRSZXF1ZXN0Gh4uaGlnaHdhdGVyLnYxLk1vdmVEZWFkUmVzcG9uc2USSQoIRHJvcERlYWQSHS5oaWdod2F0ZXIudjEuTW92ZURlYWRSZXF1ZXN0Gh4uaGlnaHdhdGVyLnYxLk1vdmVEZWFkUmVzcG9uc2USQwoGTG9jYXRlEhsuaGlnaHdhdGVyLnYxLkxvY2F0ZVJlcXVlc3QaHC5oaWdod2F0ZXIudjEuTG9jYXRlUmVzcG9uc2USXgoPRGVzY3JpYmVNZXNzYWdlEiQuaGlnaHdhdGVyLnYxLkRlc2NyaWJlTWVzc2FnZVJlcXVlc3QaJS5oaWdod2F0ZXIudjEuRGVzY3JpYmVNZXNzYWdlUmVzcG9uc2ViBnByb3RvMw", [file_highwater_v1_common]);
 
 /**
  * @generated from message highwater.v1.WorkRequest
@@ -702,6 +702,118 @@ export const SettledSchema: GenMessage<Settled> = /*@__PURE__*/
   messageDesc(file_highwater_v1_queue, 21);
 
 /**
+ * @generated from message highwater.v1.ReceiveRequest
+ */
+export type ReceiveRequest = Message<"highwater.v1.ReceiveRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string worker = 3;
+   */
+  worker: string;
+
+  /**
+   * The maximum number of messages. 0: 1.
+   *
+   * @generated from field: uint32 messages_max = 4;
+   */
+  messagesMax: number;
+
+  /**
+   * How long to wait for the first message, in milliseconds, at most 30,000.
+   *
+   * @generated from field: uint32 wait_ms_max = 5;
+   */
+  waitMsMax: number;
+
+  /**
+   * @generated from field: optional uint32 partition = 6;
+   */
+  partition?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ReceiveRequest.
+ * Use `create(ReceiveRequestSchema)` to create a new message.
+ */
+export const ReceiveRequestSchema: GenMessage<ReceiveRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 22);
+
+/**
+ * @generated from message highwater.v1.ReceiveResponse
+ */
+export type ReceiveResponse = Message<"highwater.v1.ReceiveResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.QueueMessage messages = 1;
+   */
+  messages: QueueMessage[];
+};
+
+/**
+ * Describes the message highwater.v1.ReceiveResponse.
+ * Use `create(ReceiveResponseSchema)` to create a new message.
+ */
+export const ReceiveResponseSchema: GenMessage<ReceiveResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 23);
+
+/**
+ * @generated from message highwater.v1.SettleRequest
+ */
+export type SettleRequest = Message<"highwater.v1.SettleRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string worker = 3;
+   */
+  worker: string;
+
+  /**
+   * @generated from field: repeated highwater.v1.Outcome outcomes = 4;
+   */
+  outcomes: Outcome[];
+};
+
+/**
+ * Describes the message highwater.v1.SettleRequest.
+ * Use `create(SettleRequestSchema)` to create a new message.
+ */
+export const SettleRequestSchema: GenMessage<SettleRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 24);
+
+/**
+ * @generated from message highwater.v1.SettleResponse
+ */
+export type SettleResponse = Message<"highwater.v1.SettleResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.Settled results = 1;
+   */
+  results: Settled[];
+};
+
+/**
+ * Describes the message highwater.v1.SettleResponse.
+ * Use `create(SettleResponseSchema)` to create a new message.
+ */
+export const SettleResponseSchema: GenMessage<SettleResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 25);
+
+/**
  * @generated from message highwater.v1.QueueBackoff
  */
 export type QueueBackoff = Message<"highwater.v1.QueueBackoff"> & {
@@ -740,7 +852,7 @@ export type QueueBackoff = Message<"highwater.v1.QueueBackoff"> & {
  * Use `create(QueueBackoffSchema)` to create a new message.
  */
 export const QueueBackoffSchema: GenMessage<QueueBackoff> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 22);
+  messageDesc(file_highwater_v1_queue, 26);
 
 /**
  * @generated from message highwater.v1.BackoffNone
@@ -753,7 +865,7 @@ export type BackoffNone = Message<"highwater.v1.BackoffNone"> & {
  * Use `create(BackoffNoneSchema)` to create a new message.
  */
 export const BackoffNoneSchema: GenMessage<BackoffNone> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 23);
+  messageDesc(file_highwater_v1_queue, 27);
 
 /**
  * @generated from message highwater.v1.BackoffFixed
@@ -770,7 +882,7 @@ export type BackoffFixed = Message<"highwater.v1.BackoffFixed"> & {
  * Use `create(BackoffFixedSchema)` to create a new message.
  */
 export const BackoffFixedSchema: GenMessage<BackoffFixed> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 24);
+  messageDesc(file_highwater_v1_queue, 28);
 
 /**
  * @generated from message highwater.v1.BackoffLinear
@@ -792,7 +904,7 @@ export type BackoffLinear = Message<"highwater.v1.BackoffLinear"> & {
  * Use `create(BackoffLinearSchema)` to create a new message.
  */
 export const BackoffLinearSchema: GenMessage<BackoffLinear> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 25);
+  messageDesc(file_highwater_v1_queue, 29);
 
 /**
  * @generated from message highwater.v1.BackoffExponential
@@ -814,7 +926,7 @@ export type BackoffExponential = Message<"highwater.v1.BackoffExponential"> & {
  * Use `create(BackoffExponentialSchema)` to create a new message.
  */
 export const BackoffExponentialSchema: GenMessage<BackoffExponential> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 26);
+  messageDesc(file_highwater_v1_queue, 30);
 
 /**
  * @generated from message highwater.v1.QueueBreaker
@@ -859,7 +971,7 @@ export type QueueBreaker = Message<"highwater.v1.QueueBreaker"> & {
  * Use `create(QueueBreakerSchema)` to create a new message.
  */
 export const QueueBreakerSchema: GenMessage<QueueBreaker> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 27);
+  messageDesc(file_highwater_v1_queue, 31);
 
 /**
  * The settings of a queue group. Absent in a request: no change, or the default for a new group.
@@ -962,7 +1074,7 @@ export type QueueSettings = Message<"highwater.v1.QueueSettings"> & {
  * Use `create(QueueSettingsSchema)` to create a new message.
  */
 export const QueueSettingsSchema: GenMessage<QueueSettings> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 28);
+  messageDesc(file_highwater_v1_queue, 32);
 
 /**
  * @generated from message highwater.v1.SetQueueRequest
@@ -1024,7 +1136,7 @@ export type SetQueueRequest = Message<"highwater.v1.SetQueueRequest"> & {
  * Use `create(SetQueueRequestSchema)` to create a new message.
  */
 export const SetQueueRequestSchema: GenMessage<SetQueueRequest> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 29);
+  messageDesc(file_highwater_v1_queue, 33);
 
 /**
  * @generated from message highwater.v1.SetQueueResponse
@@ -1050,7 +1162,527 @@ export type SetQueueResponse = Message<"highwater.v1.SetQueueResponse"> & {
  * Use `create(SetQueueResponseSchema)` to create a new message.
  */
 export const SetQueueResponseSchema: GenMessage<SetQueueResponse> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 30);
+  messageDesc(file_highwater_v1_queue, 34);
+
+/**
+ * @generated from message highwater.v1.DeleteQueueRequest
+ */
+export type DeleteQueueRequest = Message<"highwater.v1.DeleteQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 3;
+   */
+  partition?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DeleteQueueRequest.
+ * Use `create(DeleteQueueRequestSchema)` to create a new message.
+ */
+export const DeleteQueueRequestSchema: GenMessage<DeleteQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 35);
+
+/**
+ * @generated from message highwater.v1.DeleteQueueResponse
+ */
+export type DeleteQueueResponse = Message<"highwater.v1.DeleteQueueResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.DeleteQueueResponse.
+ * Use `create(DeleteQueueResponseSchema)` to create a new message.
+ */
+export const DeleteQueueResponseSchema: GenMessage<DeleteQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 36);
+
+/**
+ * @generated from message highwater.v1.PurgeQueueRequest
+ */
+export type PurgeQueueRequest = Message<"highwater.v1.PurgeQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 3;
+   */
+  partition?: number | undefined;
+
+  /**
+   * Only count the messages, and change nothing.
+   *
+   * @generated from field: bool validate_only = 4;
+   */
+  validateOnly: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.PurgeQueueRequest.
+ * Use `create(PurgeQueueRequestSchema)` to create a new message.
+ */
+export const PurgeQueueRequestSchema: GenMessage<PurgeQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 37);
+
+/**
+ * @generated from message highwater.v1.PurgeQueueResponse
+ */
+export type PurgeQueueResponse = Message<"highwater.v1.PurgeQueueResponse"> & {
+  /**
+   * The number of messages. An upper bound: it includes jobs for other groups that this group had not read yet.
+   *
+   * @generated from field: uint64 purged = 1;
+   */
+  purged: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.PurgeQueueResponse.
+ * Use `create(PurgeQueueResponseSchema)` to create a new message.
+ */
+export const PurgeQueueResponseSchema: GenMessage<PurgeQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 38);
+
+/**
+ * @generated from message highwater.v1.ListQueuesRequest
+ */
+export type ListQueuesRequest = Message<"highwater.v1.ListQueuesRequest"> & {
+  /**
+   * Empty: all topics.
+   *
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 2;
+   */
+  partition?: number | undefined;
+
+  /**
+   * Include the counts of each queue. A queue without a leader is then no error, but is named in `omissions`.
+   *
+   * @generated from field: bool with_counts = 3;
+   */
+  withCounts: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.ListQueuesRequest.
+ * Use `create(ListQueuesRequestSchema)` to create a new message.
+ */
+export const ListQueuesRequestSchema: GenMessage<ListQueuesRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 39);
+
+/**
+ * @generated from message highwater.v1.ListQueuesResponse
+ */
+export type ListQueuesResponse = Message<"highwater.v1.ListQueuesResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.QueueListing queues = 1;
+   */
+  queues: QueueListing[];
+
+  /**
+   * With counts: what the list lacks, for people. Empty if it is complete.
+   *
+   * @generated from field: repeated string omissions = 2;
+   */
+  omissions: string[];
+};
+
+/**
+ * Describes the message highwater.v1.ListQueuesResponse.
+ * Use `create(ListQueuesResponseSchema)` to create a new message.
+ */
+export const ListQueuesResponseSchema: GenMessage<ListQueuesResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 40);
+
+/**
+ * @generated from message highwater.v1.QueueListing
+ */
+export type QueueListing = Message<"highwater.v1.QueueListing"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * The name by which its clients know it: that of the AMQP or SQS queue, or else that of the group.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * "amqp", "sqs", "attached", "redis" or "highwater".
+   *
+   * @generated from field: string kind = 4;
+   */
+  kind: string;
+
+  /**
+   * The virtual host of an AMQP queue.
+   *
+   * @generated from field: string vhost = 5;
+   */
+  vhost: string;
+
+  /**
+   * The time after which messages expire, if its declaration has one.
+   *
+   * @generated from field: optional uint64 ttl_ms = 6;
+   */
+  ttlMs?: bigint | undefined;
+
+  /**
+   * Absent unless requested, or if no leader has answered.
+   *
+   * @generated from field: highwater.v1.QueueOverview counts = 7;
+   */
+  counts?: QueueOverview | undefined;
+
+  /**
+   * The key of the stream, if the topic stores one.
+   *
+   * @generated from field: string stream = 8;
+   */
+  stream: string;
+};
+
+/**
+ * Describes the message highwater.v1.QueueListing.
+ * Use `create(QueueListingSchema)` to create a new message.
+ */
+export const QueueListingSchema: GenMessage<QueueListing> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 41);
+
+/**
+ * The state of a queue over all its partitions.
+ *
+ * @generated from message highwater.v1.QueueOverview
+ */
+export type QueueOverview = Message<"highwater.v1.QueueOverview"> & {
+  /**
+   * Messages that wait for a worker or a retry.
+   *
+   * @generated from field: uint64 due = 1;
+   */
+  due: bigint;
+
+  /**
+   * @generated from field: uint64 delayed = 2;
+   */
+  delayed: bigint;
+
+  /**
+   * @generated from field: uint64 leased = 3;
+   */
+  leased: bigint;
+
+  /**
+   * Dead messages, and those that wait in a dead-letter queue.
+   *
+   * @generated from field: uint64 dead = 4;
+   */
+  dead: bigint;
+
+  /**
+   * Absent if a node is too old to count them.
+   *
+   * @generated from field: optional uint32 workers = 5;
+   */
+  workers?: number | undefined;
+
+  /**
+   * "paused", "stuck", "dead-letters", "retry", "no-workers", "idle" or "working".
+   *
+   * @generated from field: string state = 6;
+   */
+  state: string;
+
+  /**
+   * For how long the first message that is due and not finished has been due.
+   *
+   * @generated from field: optional uint64 oldest_age_ms = 7;
+   */
+  oldestAgeMs?: bigint | undefined;
+
+  /**
+   * With "stuck": which consumer has messages and settles none, for people.
+   *
+   * @generated from field: string attention = 8;
+   */
+  attention: string;
+};
+
+/**
+ * Describes the message highwater.v1.QueueOverview.
+ * Use `create(QueueOverviewSchema)` to create a new message.
+ */
+export const QueueOverviewSchema: GenMessage<QueueOverview> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 42);
+
+/**
+ * @generated from message highwater.v1.DescribeQueueRequest
+ */
+export type DescribeQueueRequest = Message<"highwater.v1.DescribeQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 3;
+   */
+  partition?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeQueueRequest.
+ * Use `create(DescribeQueueRequestSchema)` to create a new message.
+ */
+export const DescribeQueueRequestSchema: GenMessage<DescribeQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 43);
+
+/**
+ * @generated from message highwater.v1.DescribeQueueResponse
+ */
+export type DescribeQueueResponse = Message<"highwater.v1.DescribeQueueResponse"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.QueueSettings settings = 3;
+   */
+  settings?: QueueSettings | undefined;
+
+  /**
+   * @generated from field: repeated highwater.v1.QueuePartition partitions = 4;
+   */
+  partitions: QueuePartition[];
+
+  /**
+   * The number of connected workers of these partitions together. Absent if a node is too old to count them.
+   *
+   * @generated from field: optional uint32 workers = 40;
+   */
+  workers?: number | undefined;
+
+  /**
+   * Set if one of Kafka's clients created the group as a share group: the number of partitions that the topic had then.
+   *
+   * @generated from field: optional uint32 share_first_partitions = 41;
+   */
+  shareFirstPartitions?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.DescribeQueueResponse.
+ * Use `create(DescribeQueueResponseSchema)` to create a new message.
+ */
+export const DescribeQueueResponseSchema: GenMessage<DescribeQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 44);
+
+/**
+ * @generated from message highwater.v1.QueuePause
+ */
+export type QueuePause = Message<"highwater.v1.QueuePause"> & {
+  /**
+   * @generated from field: highwater.v1.PausedBy by = 1;
+   */
+  by: PausedBy;
+
+  /**
+   * @generated from field: int64 at_ms = 2;
+   */
+  atMs: bigint;
+
+  /**
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+};
+
+/**
+ * Describes the message highwater.v1.QueuePause.
+ * Use `create(QueuePauseSchema)` to create a new message.
+ */
+export const QueuePauseSchema: GenMessage<QueuePause> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 45);
+
+/**
+ * The state of a queue group in one partition.
+ *
+ * @generated from message highwater.v1.QueuePartition
+ */
+export type QueuePartition = Message<"highwater.v1.QueuePartition"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * Messages that are not done, not dead and not with a worker. They are ready, wait for a key, a delivery time or a
+   * retry, or have not been read yet.
+   *
+   * @generated from field: uint64 waiting = 2;
+   */
+  waiting: bigint;
+
+  /**
+   * @generated from field: uint64 ready = 3;
+   */
+  ready: bigint;
+
+  /**
+   * @generated from field: uint64 blocked = 4;
+   */
+  blocked: bigint;
+
+  /**
+   * @generated from field: uint64 delayed = 5;
+   */
+  delayed: bigint;
+
+  /**
+   * @generated from field: uint64 resting = 6;
+   */
+  resting: bigint;
+
+  /**
+   * @generated from field: uint64 leased = 7;
+   */
+  leased: bigint;
+
+  /**
+   * @generated from field: uint64 dead = 8;
+   */
+  dead: bigint;
+
+  /**
+   * @generated from field: uint64 unseen = 9;
+   */
+  unseen: bigint;
+
+  /**
+   * Counted since the group was created.
+   *
+   * @generated from field: uint64 acked = 10;
+   */
+  acked: bigint;
+
+  /**
+   * @generated from field: uint64 dropped = 11;
+   */
+  dropped: bigint;
+
+  /**
+   * Messages that retention deleted before they were done. An upper bound: it includes unread offsets without a record.
+   *
+   * @generated from field: uint64 trimmed = 12;
+   */
+  trimmed: bigint;
+
+  /**
+   * The number of workers that have messages.
+   *
+   * @generated from field: uint32 workers = 13;
+   */
+  workers: number;
+
+  /**
+   * The number of workers that have a stream open, called Receive within the last minute, or have messages.
+   *
+   * @generated from field: optional uint32 connected_workers = 40;
+   */
+  connectedWorkers?: number | undefined;
+
+  /**
+   * Those among them that requested only this partition.
+   *
+   * @generated from field: uint32 pinned_workers = 41;
+   */
+  pinnedWorkers: number;
+
+  /**
+   * Whether the window is full: no new messages are read until some are done.
+   *
+   * @generated from field: bool is_full = 14;
+   */
+  isFull: boolean;
+
+  /**
+   * Absent if the group is not paused.
+   *
+   * @generated from field: highwater.v1.QueuePause pause = 15;
+   */
+  pause?: QueuePause | undefined;
+
+  /**
+   * The oldest message that is neither done nor dead; absent if there is none.
+   *
+   * @generated from field: optional int64 oldest_offset = 16;
+   */
+  oldestOffset?: bigint | undefined;
+
+  /**
+   * The age of that message, in milliseconds.
+   *
+   * @generated from field: optional uint64 oldest_age_ms = 17;
+   */
+  oldestAgeMs?: bigint | undefined;
+
+  /**
+   * The number of stored ranges of done messages.
+   *
+   * @generated from field: uint32 done_ranges = 18;
+   */
+  doneRanges: number;
+
+  /**
+   * @generated from field: int64 log_end = 19;
+   */
+  logEnd: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.QueuePartition.
+ * Use `create(QueuePartitionSchema)` to create a new message.
+ */
+export const QueuePartitionSchema: GenMessage<QueuePartition> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 46);
 
 /**
  * The state of a message in a queue group.
@@ -1130,7 +1762,7 @@ export type MessageStatus = Message<"highwater.v1.MessageStatus"> & {
  * Use `create(MessageStatusSchema)` to create a new message.
  */
 export const MessageStatusSchema: GenMessage<MessageStatus> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 31);
+  messageDesc(file_highwater_v1_queue, 47);
 
 /**
  * @generated from message highwater.v1.Death
@@ -1152,7 +1784,7 @@ export type Death = Message<"highwater.v1.Death"> & {
  * Use `create(DeathSchema)` to create a new message.
  */
 export const DeathSchema: GenMessage<Death> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 32);
+  messageDesc(file_highwater_v1_queue, 48);
 
 /**
  * @generated from message highwater.v1.QueueAttempt
@@ -1193,7 +1825,824 @@ export type QueueAttempt = Message<"highwater.v1.QueueAttempt"> & {
  * Use `create(QueueAttemptSchema)` to create a new message.
  */
 export const QueueAttemptSchema: GenMessage<QueueAttempt> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 33);
+  messageDesc(file_highwater_v1_queue, 49);
+
+/**
+ * @generated from message highwater.v1.PeekQueueRequest
+ */
+export type PeekQueueRequest = Message<"highwater.v1.PeekQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 3;
+   */
+  partition?: number | undefined;
+
+  /**
+   * Requires `partition`. Absent: the first offset that is not done.
+   *
+   * @generated from field: optional int64 from = 4;
+   */
+  from?: bigint | undefined;
+
+  /**
+   * The maximum number of messages. 0: 100.
+   *
+   * @generated from field: uint32 messages_max = 5;
+   */
+  messagesMax: number;
+
+  /**
+   * Include the records.
+   *
+   * @generated from field: bool with_records = 6;
+   */
+  withRecords: boolean;
+
+  /**
+   * True: only the delayed messages that are due next. False: only messages that are not delayed. Absent: both.
+   *
+   * @generated from field: optional bool delayed = 40;
+   */
+  delayed?: boolean | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.PeekQueueRequest.
+ * Use `create(PeekQueueRequestSchema)` to create a new message.
+ */
+export const PeekQueueRequestSchema: GenMessage<PeekQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 50);
+
+/**
+ * @generated from message highwater.v1.PeekQueueResponse
+ */
+export type PeekQueueResponse = Message<"highwater.v1.PeekQueueResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.PeekedMessage messages = 1;
+   */
+  messages: PeekedMessage[];
+
+  /**
+   * The response contains fewer messages than requested, because more do not fit. To continue, request the partition of
+   * the last message from the next offset on, then the following partitions.
+   *
+   * @generated from field: bool has_more = 2;
+   */
+  hasMore: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.PeekQueueResponse.
+ * Use `create(PeekQueueResponseSchema)` to create a new message.
+ */
+export const PeekQueueResponseSchema: GenMessage<PeekQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 51);
+
+/**
+ * @generated from message highwater.v1.PeekedMessage
+ */
+export type PeekedMessage = Message<"highwater.v1.PeekedMessage"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: int64 offset = 2;
+   */
+  offset: bigint;
+
+  /**
+   * @generated from field: uint32 priority = 3;
+   */
+  priority: number;
+
+  /**
+   * @generated from field: highwater.v1.MessageStatus status = 4;
+   */
+  status?: MessageStatus | undefined;
+
+  /**
+   * Absent if it was not requested, or if the topic no longer has the record.
+   *
+   * @generated from field: highwater.v1.Record record = 5;
+   */
+  record?: Record | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.PeekedMessage.
+ * Use `create(PeekedMessageSchema)` to create a new message.
+ */
+export const PeekedMessageSchema: GenMessage<PeekedMessage> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 52);
+
+/**
+ * @generated from message highwater.v1.PauseQueueRequest
+ */
+export type PauseQueueRequest = Message<"highwater.v1.PauseQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 4;
+   */
+  partition?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.PauseQueueRequest.
+ * Use `create(PauseQueueRequestSchema)` to create a new message.
+ */
+export const PauseQueueRequestSchema: GenMessage<PauseQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 53);
+
+/**
+ * @generated from message highwater.v1.PauseQueueResponse
+ */
+export type PauseQueueResponse = Message<"highwater.v1.PauseQueueResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.PauseQueueResponse.
+ * Use `create(PauseQueueResponseSchema)` to create a new message.
+ */
+export const PauseQueueResponseSchema: GenMessage<PauseQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 54);
+
+/**
+ * @generated from message highwater.v1.ResumeQueueRequest
+ */
+export type ResumeQueueRequest = Message<"highwater.v1.ResumeQueueRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: optional uint32 partition = 3;
+   */
+  partition?: number | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ResumeQueueRequest.
+ * Use `create(ResumeQueueRequestSchema)` to create a new message.
+ */
+export const ResumeQueueRequestSchema: GenMessage<ResumeQueueRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 55);
+
+/**
+ * @generated from message highwater.v1.ResumeQueueResponse
+ */
+export type ResumeQueueResponse = Message<"highwater.v1.ResumeQueueResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.ResumeQueueResponse.
+ * Use `create(ResumeQueueResponseSchema)` to create a new message.
+ */
+export const ResumeQueueResponseSchema: GenMessage<ResumeQueueResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 56);
+
+/**
+ * @generated from message highwater.v1.RescheduleRequest
+ */
+export type RescheduleRequest = Message<"highwater.v1.RescheduleRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: uint32 partition = 3;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: int64 offset = 4;
+   */
+  offset: bigint;
+
+  /**
+   * Milliseconds since 1970-01-01 UTC.
+   *
+   * @generated from field: int64 deliver_at_ms = 5;
+   */
+  deliverAtMs: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.RescheduleRequest.
+ * Use `create(RescheduleRequestSchema)` to create a new message.
+ */
+export const RescheduleRequestSchema: GenMessage<RescheduleRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 57);
+
+/**
+ * @generated from message highwater.v1.RescheduleResponse
+ */
+export type RescheduleResponse = Message<"highwater.v1.RescheduleResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.RescheduleResponse.
+ * Use `create(RescheduleResponseSchema)` to create a new message.
+ */
+export const RescheduleResponseSchema: GenMessage<RescheduleResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 58);
+
+/**
+ * @generated from message highwater.v1.CancelRequest
+ */
+export type CancelRequest = Message<"highwater.v1.CancelRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: uint32 partition = 3;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: int64 offset = 4;
+   */
+  offset: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.CancelRequest.
+ * Use `create(CancelRequestSchema)` to create a new message.
+ */
+export const CancelRequestSchema: GenMessage<CancelRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 59);
+
+/**
+ * @generated from message highwater.v1.CancelResponse
+ */
+export type CancelResponse = Message<"highwater.v1.CancelResponse"> & {
+};
+
+/**
+ * Describes the message highwater.v1.CancelResponse.
+ * Use `create(CancelResponseSchema)` to create a new message.
+ */
+export const CancelResponseSchema: GenMessage<CancelResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 60);
+
+/**
+ * Selects dead messages; all given conditions must hold. The dead messages of a queue include those that wait in it if it
+ * is a dead-letter queue. Unless the filter names a partition or offsets, they also include those that have moved from it
+ * to a dead-letter queue.
+ *
+ * @generated from message highwater.v1.DeadFilter
+ */
+export type DeadFilter = Message<"highwater.v1.DeadFilter"> & {
+  /**
+   * Absent: all partitions.
+   *
+   * @generated from field: optional uint32 partition = 1;
+   */
+  partition?: number | undefined;
+
+  /**
+   * Offsets from start up to but not including end.
+   *
+   * @generated from field: optional int64 start = 2;
+   */
+  start?: bigint | undefined;
+
+  /**
+   * @generated from field: optional int64 end = 3;
+   */
+  end?: bigint | undefined;
+
+  /**
+   * Only messages whose last failure reason contains this text.
+   *
+   * @generated from field: string reason = 4;
+   */
+  reason: string;
+
+  /**
+   * `reason` is a pattern instead: the main line of the last failure reason equals it, apart from numbers and IDs,
+   * which may be written as `*`. Messages that expired match no pattern.
+   *
+   * @generated from field: bool reason_is_pattern = 40;
+   */
+  reasonIsPattern: boolean;
+
+  /**
+   * The exact key.
+   *
+   * @generated from field: optional bytes key = 5;
+   */
+  key?: Uint8Array | undefined;
+
+  /**
+   * The minimum and maximum time since the message died, in milliseconds.
+   *
+   * @generated from field: optional uint64 dead_for_ms_min = 6;
+   */
+  deadForMsMin?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 dead_for_ms_max = 7;
+   */
+  deadForMsMax?: bigint | undefined;
+
+  /**
+   * @generated from field: highwater.v1.DeathCause cause = 8;
+   */
+  cause: DeathCause;
+
+  /**
+   * Only messages that died in the queue with this name.
+   *
+   * @generated from field: string died_in = 41;
+   */
+  diedIn: string;
+
+  /**
+   * Only these offsets, in ascending order.
+   *
+   * @generated from field: repeated int64 offsets = 42;
+   */
+  offsets: bigint[];
+
+  /**
+   * Conditions as `highwater dlq --where` takes them, all of which must hold. Send them only to a cluster at feature
+   * level 20 or above: an older node ignores this field.
+   *
+   * @generated from field: repeated string conditions = 43;
+   */
+  conditions: string[];
+};
+
+/**
+ * Describes the message highwater.v1.DeadFilter.
+ * Use `create(DeadFilterSchema)` to create a new message.
+ */
+export const DeadFilterSchema: GenMessage<DeadFilter> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 61);
+
+/**
+ * @generated from message highwater.v1.ListDeadRequest
+ */
+export type ListDeadRequest = Message<"highwater.v1.ListDeadRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.DeadFilter filter = 3;
+   */
+  filter?: DeadFilter | undefined;
+
+  /**
+   * The maximum number of messages. 0: 100.
+   *
+   * @generated from field: uint32 messages_max = 4;
+   */
+  messagesMax: number;
+
+  /**
+   * @generated from field: bool with_records = 5;
+   */
+  withRecords: boolean;
+
+  /**
+   * The `next` of the previous response.
+   *
+   * @generated from field: highwater.v1.DeadCursor from = 6;
+   */
+  from?: DeadCursor | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ListDeadRequest.
+ * Use `create(ListDeadRequestSchema)` to create a new message.
+ */
+export const ListDeadRequestSchema: GenMessage<ListDeadRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 62);
+
+/**
+ * @generated from message highwater.v1.ListDeadResponse
+ */
+export type ListDeadResponse = Message<"highwater.v1.ListDeadResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.DeadMessage messages = 1;
+   */
+  messages: DeadMessage[];
+
+  /**
+   * There are more messages. To continue, pass `next`, or request one partition from the last offset on.
+   *
+   * @generated from field: bool has_more = 2;
+   */
+  hasMore: boolean;
+
+  /**
+   * @generated from field: highwater.v1.DeadCursor next = 3;
+   */
+  next?: DeadCursor | undefined;
+};
+
+/**
+ * Describes the message highwater.v1.ListDeadResponse.
+ * Use `create(ListDeadResponseSchema)` to create a new message.
+ */
+export const ListDeadResponseSchema: GenMessage<ListDeadResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 63);
+
+/**
+ * @generated from message highwater.v1.DeadMessage
+ */
+export type DeadMessage = Message<"highwater.v1.DeadMessage"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: int64 offset = 2;
+   */
+  offset: bigint;
+
+  /**
+   * @generated from field: highwater.v1.MessageStatus status = 3;
+   */
+  status?: MessageStatus | undefined;
+
+  /**
+   * Absent if it was not requested, or if the topic no longer has the record.
+   *
+   * @generated from field: highwater.v1.Record record = 4;
+   */
+  record?: Record | undefined;
+
+  /**
+   * The topic of the dead-letter queue that has it. Empty: that of the request.
+   *
+   * @generated from field: string topic = 5;
+   */
+  topic: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeadMessage.
+ * Use `create(DeadMessageSchema)` to create a new message.
+ */
+export const DeadMessageSchema: GenMessage<DeadMessage> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 64);
+
+/**
+ * @generated from message highwater.v1.MoveDeadRequest
+ */
+export type MoveDeadRequest = Message<"highwater.v1.MoveDeadRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.DeadFilter filter = 3;
+   */
+  filter?: DeadFilter | undefined;
+
+  /**
+   * The maximum number of messages. 0: as many as one call can process; has_more reports whether others remain.
+   *
+   * @generated from field: uint32 messages_max = 4;
+   */
+  messagesMax: number;
+
+  /**
+   * Only count the messages, and change nothing.
+   *
+   * @generated from field: bool validate_only = 5;
+   */
+  validateOnly: boolean;
+
+  /**
+   * The maximum number of messages per second. 0: no limit. A call takes up to 25 seconds.
+   *
+   * @generated from field: uint32 rate = 6;
+   */
+  rate: number;
+
+  /**
+   * The `next` of the previous response, to continue without taking a message twice that has died again.
+   *
+   * @generated from field: highwater.v1.DeadCursor from = 7;
+   */
+  from?: DeadCursor | undefined;
+
+  /**
+   * For DropDead: also drop the messages that have moved from this queue to its dead-letter queues.
+   *
+   * @generated from field: bool with_dead_letter_queues = 8;
+   */
+  withDeadLetterQueues: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.MoveDeadRequest.
+ * Use `create(MoveDeadRequestSchema)` to create a new message.
+ */
+export const MoveDeadRequestSchema: GenMessage<MoveDeadRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 65);
+
+/**
+ * @generated from message highwater.v1.MoveDeadResponse
+ */
+export type MoveDeadResponse = Message<"highwater.v1.MoveDeadResponse"> & {
+  /**
+   * @generated from field: uint64 messages = 1;
+   */
+  messages: bigint;
+
+  /**
+   * @generated from field: bool has_more = 2;
+   */
+  hasMore: boolean;
+
+  /**
+   * With has_more: where to continue.
+   *
+   * @generated from field: highwater.v1.DeadCursor next = 3;
+   */
+  next?: DeadCursor | undefined;
+
+  /**
+   * The messages that stay in a dead-letter queue because they cannot return, and the reason for the first of them.
+   *
+   * @generated from field: uint64 left = 4;
+   */
+  left: bigint;
+
+  /**
+   * @generated from field: string left_because = 5;
+   */
+  leftBecause: string;
+};
+
+/**
+ * Describes the message highwater.v1.MoveDeadResponse.
+ * Use `create(MoveDeadResponseSchema)` to create a new message.
+ */
+export const MoveDeadResponseSchema: GenMessage<MoveDeadResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 66);
+
+/**
+ * A position in one pass through the dead messages of a group.
+ *
+ * @generated from message highwater.v1.DeadCursor
+ */
+export type DeadCursor = Message<"highwater.v1.DeadCursor"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: int64 offset = 2;
+   */
+  offset: bigint;
+
+  /**
+   * The start of the pass. Messages that died later are not part of it.
+   *
+   * @generated from field: int64 started_at_ms = 3;
+   */
+  startedAtMs: bigint;
+
+  /**
+   * The topic of a dead-letter queue. Empty: that of the request.
+   *
+   * @generated from field: string topic = 4;
+   */
+  topic: string;
+};
+
+/**
+ * Describes the message highwater.v1.DeadCursor.
+ * Use `create(DeadCursorSchema)` to create a new message.
+ */
+export const DeadCursorSchema: GenMessage<DeadCursor> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 67);
+
+/**
+ * @generated from message highwater.v1.LocateRequest
+ */
+export type LocateRequest = Message<"highwater.v1.LocateRequest"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * Search by position,
+   *
+   * @generated from field: optional uint32 partition = 2;
+   */
+  partition?: number | undefined;
+
+  /**
+   * @generated from field: optional int64 offset = 3;
+   */
+  offset?: bigint | undefined;
+
+  /**
+   * or for the newest messages with this key,
+   *
+   * @generated from field: optional bytes key = 4;
+   */
+  key?: Uint8Array | undefined;
+
+  /**
+   * or with this ID: the header `message-id` or `correlation-id`, or the ID of SQS, SNS or a Celery task.
+   *
+   * @generated from field: string message_id = 5;
+   */
+  messageId: string;
+
+  /**
+   * The maximum number of messages when searching by key or ID. 0: 10.
+   *
+   * @generated from field: uint32 messages_max = 6;
+   */
+  messagesMax: number;
+
+  /**
+   * The number of the newest records per partition to search. 0: 100,000.
+   *
+   * @generated from field: uint64 look_back = 7;
+   */
+  lookBack: bigint;
+};
+
+/**
+ * Describes the message highwater.v1.LocateRequest.
+ * Use `create(LocateRequestSchema)` to create a new message.
+ */
+export const LocateRequestSchema: GenMessage<LocateRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 68);
+
+/**
+ * @generated from message highwater.v1.LocateResponse
+ */
+export type LocateResponse = Message<"highwater.v1.LocateResponse"> & {
+  /**
+   * @generated from field: repeated highwater.v1.LocatedMessage messages = 1;
+   */
+  messages: LocatedMessage[];
+
+  /**
+   * Older messages were found, too, but do not fit into the response.
+   *
+   * @generated from field: bool has_more = 2;
+   */
+  hasMore: boolean;
+
+  /**
+   * The number of records that were searched, and whether there are older ones.
+   *
+   * @generated from field: uint64 searched = 3;
+   */
+  searched: bigint;
+
+  /**
+   * @generated from field: bool has_older = 4;
+   */
+  hasOlder: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.LocateResponse.
+ * Use `create(LocateResponseSchema)` to create a new message.
+ */
+export const LocateResponseSchema: GenMessage<LocateResponse> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 69);
+
+/**
+ * @generated from message highwater.v1.LocatedMessage
+ */
+export type LocatedMessage = Message<"highwater.v1.LocatedMessage"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: highwater.v1.Record record = 2;
+   */
+  record?: Record | undefined;
+
+  /**
+   * One entry per queue group.
+   *
+   * @generated from field: repeated highwater.v1.LocatedStatus groups = 3;
+   */
+  groups: LocatedStatus[];
+
+  /**
+   * @generated from field: string topic = 4;
+   */
+  topic: string;
+
+  /**
+   * The topic no longer has the record, so only its offset is known.
+   *
+   * @generated from field: bool is_freed = 5;
+   */
+  isFreed: boolean;
+};
+
+/**
+ * Describes the message highwater.v1.LocatedMessage.
+ * Use `create(LocatedMessageSchema)` to create a new message.
+ */
+export const LocatedMessageSchema: GenMessage<LocatedMessage> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 70);
+
+/**
+ * @generated from message highwater.v1.LocatedStatus
+ */
+export type LocatedStatus = Message<"highwater.v1.LocatedStatus"> & {
+  /**
+   * @generated from field: string group = 1;
+   */
+  group: string;
+
+  /**
+   * @generated from field: highwater.v1.MessageStatus status = 2;
+   */
+  status?: MessageStatus | undefined;
+
+  /**
+   * The name by which the clients of the queue know it.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message highwater.v1.LocatedStatus.
+ * Use `create(LocatedStatusSchema)` to create a new message.
+ */
+export const LocatedStatusSchema: GenMessage<LocatedStatus> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_queue, 71);
 
 /**
  * @generated from message highwater.v1.DescribeMessageRequest
@@ -1240,7 +2689,7 @@ export type DescribeMessageRequest = Message<"highwater.v1.DescribeMessageReques
  * Use `create(DescribeMessageRequestSchema)` to create a new message.
  */
 export const DescribeMessageRequestSchema: GenMessage<DescribeMessageRequest> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 34);
+  messageDesc(file_highwater_v1_queue, 72);
 
 /**
  * @generated from message highwater.v1.DescribeMessageResponse
@@ -1264,7 +2713,7 @@ export type DescribeMessageResponse = Message<"highwater.v1.DescribeMessageRespo
  * Use `create(DescribeMessageResponseSchema)` to create a new message.
  */
 export const DescribeMessageResponseSchema: GenMessage<DescribeMessageResponse> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_queue, 35);
+  messageDesc(file_highwater_v1_queue, 73);
 
 /**
  * @generated from enum highwater.v1.SettledState
@@ -1380,6 +2829,34 @@ export const OnExpirySchema: GenEnum<OnExpiry> = /*@__PURE__*/
   enumDesc(file_highwater_v1_queue, 2);
 
 /**
+ * @generated from enum highwater.v1.PausedBy
+ */
+export enum PausedBy {
+  /**
+   * @generated from enum value: PAUSED_BY_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: PAUSED_BY_OPERATOR = 1;
+   */
+  OPERATOR = 1,
+
+  /**
+   * Nearly all attempts failed, which indicates an outage rather than bad messages.
+   *
+   * @generated from enum value: PAUSED_BY_BREAKER = 2;
+   */
+  BREAKER = 2,
+}
+
+/**
+ * Describes the enum highwater.v1.PausedBy.
+ */
+export const PausedBySchema: GenEnum<PausedBy> = /*@__PURE__*/
+  enumDesc(file_highwater_v1_queue, 3);
+
+/**
  * @generated from enum highwater.v1.MessageState
  */
 export enum MessageState {
@@ -1448,7 +2925,7 @@ export enum MessageState {
  * Describes the enum highwater.v1.MessageState.
  */
 export const MessageStateSchema: GenEnum<MessageState> = /*@__PURE__*/
-  enumDesc(file_highwater_v1_queue, 3);
+  enumDesc(file_highwater_v1_queue, 4);
 
 /**
  * How a finished message ended.
@@ -1515,7 +2992,7 @@ export enum MessageEnding {
  * Describes the enum highwater.v1.MessageEnding.
  */
 export const MessageEndingSchema: GenEnum<MessageEnding> = /*@__PURE__*/
-  enumDesc(file_highwater_v1_queue, 4);
+  enumDesc(file_highwater_v1_queue, 5);
 
 /**
  * @generated from enum highwater.v1.DeathCause
@@ -1550,7 +3027,7 @@ export enum DeathCause {
  * Describes the enum highwater.v1.DeathCause.
  */
 export const DeathCauseSchema: GenEnum<DeathCause> = /*@__PURE__*/
-  enumDesc(file_highwater_v1_queue, 5);
+  enumDesc(file_highwater_v1_queue, 6);
 
 /**
  * @generated from service highwater.v1.QueueService
@@ -1570,6 +3047,27 @@ export const QueueService: GenService<{
     output: typeof WorkResponseSchema;
   },
   /**
+   * Returns a few messages, and can wait for them, for clients without streams. The messages stay with the worker until
+   * they are settled or their lease expires.
+   *
+   * @generated from rpc highwater.v1.QueueService.Receive
+   */
+  receive: {
+    methodKind: "unary";
+    input: typeof ReceiveRequestSchema;
+    output: typeof ReceiveResponseSchema;
+  },
+  /**
+   * Settles messages from either Work or Receive.
+   *
+   * @generated from rpc highwater.v1.QueueService.Settle
+   */
+  settle: {
+    methodKind: "unary";
+    input: typeof SettleRequestSchema;
+    output: typeof SettleResponseSchema;
+  },
+  /**
    * Creates a group, or changes the settings that are given.
    *
    * @generated from rpc highwater.v1.QueueService.SetQueue
@@ -1578,6 +3076,138 @@ export const QueueService: GenService<{
     methodKind: "unary";
     input: typeof SetQueueRequestSchema;
     output: typeof SetQueueResponseSchema;
+  },
+  /**
+   * Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the
+   * AMQP or SQS queue of this group.
+   *
+   * @generated from rpc highwater.v1.QueueService.DeleteQueue
+   */
+  deleteQueue: {
+    methodKind: "unary";
+    input: typeof DeleteQueueRequestSchema;
+    output: typeof DeleteQueueResponseSchema;
+  },
+  /**
+   * Cancels all messages that wait in a group. Dead messages and those that a worker has stay, except in an SQS queue.
+   *
+   * @generated from rpc highwater.v1.QueueService.PurgeQueue
+   */
+  purgeQueue: {
+    methodKind: "unary";
+    input: typeof PurgeQueueRequestSchema;
+    output: typeof PurgeQueueResponseSchema;
+  },
+  /**
+   * Lists the groups of a topic, or of all topics.
+   *
+   * @generated from rpc highwater.v1.QueueService.ListQueues
+   */
+  listQueues: {
+    methodKind: "unary";
+    input: typeof ListQueuesRequestSchema;
+    output: typeof ListQueuesResponseSchema;
+  },
+  /**
+   * Returns the settings of a group, and the number of messages in each state.
+   *
+   * @generated from rpc highwater.v1.QueueService.DescribeQueue
+   */
+  describeQueue: {
+    methodKind: "unary";
+    input: typeof DescribeQueueRequestSchema;
+    output: typeof DescribeQueueResponseSchema;
+  },
+  /**
+   * Returns messages that are not done, starting at an offset, without leasing them.
+   *
+   * @generated from rpc highwater.v1.QueueService.PeekQueue
+   */
+  peekQueue: {
+    methodKind: "unary";
+    input: typeof PeekQueueRequestSchema;
+    output: typeof PeekQueueResponseSchema;
+  },
+  /**
+   * Stops delivery until ResumeQueue. Workers can still settle the messages that they have.
+   *
+   * @generated from rpc highwater.v1.QueueService.PauseQueue
+   */
+  pauseQueue: {
+    methodKind: "unary";
+    input: typeof PauseQueueRequestSchema;
+    output: typeof PauseQueueResponseSchema;
+  },
+  /**
+   * Starts the delivery of messages again.
+   *
+   * @generated from rpc highwater.v1.QueueService.ResumeQueue
+   */
+  resumeQueue: {
+    methodKind: "unary";
+    input: typeof ResumeQueueRequestSchema;
+    output: typeof ResumeQueueResponseSchema;
+  },
+  /**
+   * Sets or changes the delivery time of a message that no worker has.
+   *
+   * @generated from rpc highwater.v1.QueueService.Reschedule
+   */
+  reschedule: {
+    methodKind: "unary";
+    input: typeof RescheduleRequestSchema;
+    output: typeof RescheduleResponseSchema;
+  },
+  /**
+   * Cancels a message that no worker has.
+   *
+   * @generated from rpc highwater.v1.QueueService.Cancel
+   */
+  cancel: {
+    methodKind: "unary";
+    input: typeof CancelRequestSchema;
+    output: typeof CancelResponseSchema;
+  },
+  /**
+   * Returns dead messages, with the journal of their attempts.
+   *
+   * @generated from rpc highwater.v1.QueueService.ListDead
+   */
+  listDead: {
+    methodKind: "unary";
+    input: typeof ListDeadRequestSchema;
+    output: typeof ListDeadResponseSchema;
+  },
+  /**
+   * Resets the attempt count of dead messages, so that they are delivered again; they keep their journal. Those in a
+   * dead-letter queue return to the queue in which they died.
+   *
+   * @generated from rpc highwater.v1.QueueService.Redrive
+   */
+  redrive: {
+    methodKind: "unary";
+    input: typeof MoveDeadRequestSchema;
+    output: typeof MoveDeadResponseSchema;
+  },
+  /**
+   * Drops dead messages permanently.
+   *
+   * @generated from rpc highwater.v1.QueueService.DropDead
+   */
+  dropDead: {
+    methodKind: "unary";
+    input: typeof MoveDeadRequestSchema;
+    output: typeof MoveDeadResponseSchema;
+  },
+  /**
+   * Returns the state of messages in each queue group.
+   *
+   * @generated from rpc highwater.v1.QueueService.Locate
+   */
+  locate: {
+    methodKind: "unary";
+    input: typeof LocateRequestSchema;
+    output: typeof LocateResponseSchema;
   },
   /**
    * Returns the state of one message in a group, with the result that its worker left. Can wait until it is done or dead.

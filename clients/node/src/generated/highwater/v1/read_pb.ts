@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file highwater/v1/read.proto.
  */
 export const file_highwater_v1_read: GenFile = /*@__PURE__*/
-  fileDesc("ChdoaWdod2F0ZXIvdjEvcmVhZC5wcm90bxIMaGlnaHdhdGVyLnYxIqQBCghQb3NpdGlvbhIQCgZvZmZzZXQYASABKANIABIWCgx0aW1lc3RhbXBfbXMYAiABKANIABItCgVzdGFydBgDIAEoCzIcLmhpZ2h3YXRlci52MS5Qb3NpdGlvbi5TdGFydEgAEikKA2VuZBgEIAEoCzIaLmhpZ2h3YXRlci52MS5Qb3NpdGlvbi5FbmRIABoHCgVTdGFydBoFCgNFbmRCBAoCYXQi2AEKC1JlYWRSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIkCgRmcm9tGAMgASgLMhYuaGlnaHdhdGVyLnYxLlBvc2l0aW9uEiAKBGZvcm0YBCABKA4yEi5oaWdod2F0ZXIudjEuRm9ybRIRCglieXRlc19tYXgYBSABKA0SEQoJYnl0ZXNfbWluGAYgASgNEhMKC3dhaXRfbXNfbWF4GAcgASgNEhIKCm1heV9mb2xsb3cYCCABKAgSEAoIdG9waWNfaWQYCSABKAkiywEKDFJlYWRSZXNwb25zZRIPCgdiYXRjaGVzGAEgAygMEiUKB3JlY29yZHMYAiADKAsyFC5oaWdod2F0ZXIudjEuUmVjb3JkEhMKC25leHRfb2Zmc2V0GAMgASgDEhEKCWxvZ19zdGFydBgEIAEoAxIWCg5oaWdoX3dhdGVybWFyaxgFIAEoAxIxCgp1bnJlYWRhYmxlGAYgAygLMh0uaGlnaHdhdGVyLnYxLlVucmVhZGFibGVSYW5nZRIQCgh0b3BpY19pZBgHIAEoCSJRCg9VbnJlYWRhYmxlUmFuZ2USDQoFc3RhcnQYASABKAMSCwoDZW5kGAIgASgDEiIKBWVycm9yGAMgASgLMhMuaGlnaHdhdGVyLnYxLkVycm9yIhcKBkNyZWRpdBINCgVieXRlcxgBIAEoBCJZChRMb29rdXBPZmZzZXRzUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIyCglwb3NpdGlvbnMYAiADKAsyHy5oaWdod2F0ZXIudjEuUGFydGl0aW9uUG9zaXRpb24iXwoRUGFydGl0aW9uUG9zaXRpb24SEQoJcGFydGl0aW9uGAEgASgNEigKCHBvc2l0aW9uGAIgASgLMhYuaGlnaHdhdGVyLnYxLlBvc2l0aW9uEg0KBXNoaWZ0GAMgASgSIkcKFUxvb2t1cE9mZnNldHNSZXNwb25zZRIuCgdvZmZzZXRzGAEgAygLMh0uaGlnaHdhdGVyLnYxLlBhcnRpdGlvbk9mZnNldCLvAQoPUGFydGl0aW9uT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAMSGQoMdGltZXN0YW1wX21zGAMgASgDSACIAQESEQoJbG9nX3N0YXJ0GAQgASgDEhYKDmhpZ2hfd2F0ZXJtYXJrGAUgASgDEhkKDHVudGlsX29mZnNldBgGIAEoA0gBiAEBEh8KEmxhc3Rfc3RhYmxlX29mZnNldBgHIAEoA0gCiAEBQg8KDV90aW1lc3RhbXBfbXNCDwoNX3VudGlsX29mZnNldEIVChNfbGFzdF9zdGFibGVfb2Zmc2V0KkAKBEZvcm0SFAoQRk9STV9VTlNQRUNJRklFRBAAEhAKDEZPUk1fQkFUQ0hFUxABEhAKDEZPUk1fUkVDT1JEUxACMqYBCgtSZWFkU2VydmljZRI9CgRSZWFkEhkuaGlnaHdhdGVyLnYxLlJlYWRSZXF1ZXN0GhouaGlnaHdhdGVyLnYxLlJlYWRSZXNwb25zZRJYCg1Mb29rdXBPZmZzZXRzEiIuaGlnaHdhdGVyLnYxLkxvb2t1cE9mZnNldHNSZXF1ZXN0GiMuaGlnaHdhdGVyLnYxLkxvb2t1cE9mZnNldHNSZXNwb25zZWIGcHJvdG8z", [file_highwater_v1_common]);
+  fileDesc("ChdoaWdod2F0ZXIvdjEvcmVhZC5wcm90bxIMaGlnaHdhdGVyLnYxIqQBCghQb3NpdGlvbhIQCgZvZmZzZXQYASABKANIABIWCgx0aW1lc3RhbXBfbXMYAiABKANIABItCgVzdGFydBgDIAEoCzIcLmhpZ2h3YXRlci52MS5Qb3NpdGlvbi5TdGFydEgAEikKA2VuZBgEIAEoCzIaLmhpZ2h3YXRlci52MS5Qb3NpdGlvbi5FbmRIABoHCgVTdGFydBoFCgNFbmRCBAoCYXQi2AEKC1JlYWRSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIkCgRmcm9tGAMgASgLMhYuaGlnaHdhdGVyLnYxLlBvc2l0aW9uEiAKBGZvcm0YBCABKA4yEi5oaWdod2F0ZXIudjEuRm9ybRIRCglieXRlc19tYXgYBSABKA0SEQoJYnl0ZXNfbWluGAYgASgNEhMKC3dhaXRfbXNfbWF4GAcgASgNEhIKCm1heV9mb2xsb3cYCCABKAgSEAoIdG9waWNfaWQYCSABKAkiywEKDFJlYWRSZXNwb25zZRIPCgdiYXRjaGVzGAEgAygMEiUKB3JlY29yZHMYAiADKAsyFC5oaWdod2F0ZXIudjEuUmVjb3JkEhMKC25leHRfb2Zmc2V0GAMgASgDEhEKCWxvZ19zdGFydBgEIAEoAxIWCg5oaWdoX3dhdGVybWFyaxgFIAEoAxIxCgp1bnJlYWRhYmxlGAYgAygLMh0uaGlnaHdhdGVyLnYxLlVucmVhZGFibGVSYW5nZRIQCgh0b3BpY19pZBgHIAEoCSJRCg9VbnJlYWRhYmxlUmFuZ2USDQoFc3RhcnQYASABKAMSCwoDZW5kGAIgASgDEiIKBWVycm9yGAMgASgLMhMuaGlnaHdhdGVyLnYxLkVycm9yImsKEVJlYWRTdHJlYW1SZXF1ZXN0EiYKBG9wZW4YASABKAsyFi5oaWdod2F0ZXIudjEuUmVhZE9wZW5IABImCgZjcmVkaXQYAiABKAsyFC5oaWdod2F0ZXIudjEuQ3JlZGl0SABCBgoEa2luZCKXAgoIUmVhZE9wZW4SDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEiQKBGZyb20YAyABKAsyFi5oaWdod2F0ZXIudjEuUG9zaXRpb24SIAoEZm9ybRgEIAEoDjISLmhpZ2h3YXRlci52MS5Gb3JtEhQKDGNyZWRpdF9ieXRlcxgFIAEoBBIRCglieXRlc19tYXgYBiABKA0SEQoJYnl0ZXNfbWluGAcgASgNEhMKC3dhaXRfbXNfbWF4GAggASgNEhkKDHVudGlsX29mZnNldBgJIAEoA0gAiAEBEhIKCm1heV9mb2xsb3cYCiABKAgSEAoIdG9waWNfaWQYCyABKAlCDwoNX3VudGlsX29mZnNldCIXCgZDcmVkaXQSDQoFYnl0ZXMYASABKAQiWQoUTG9va3VwT2Zmc2V0c1JlcXVlc3QSDQoFdG9waWMYASABKAkSMgoJcG9zaXRpb25zGAIgAygLMh8uaGlnaHdhdGVyLnYxLlBhcnRpdGlvblBvc2l0aW9uIl8KEVBhcnRpdGlvblBvc2l0aW9uEhEKCXBhcnRpdGlvbhgBIAEoDRIoCghwb3NpdGlvbhgCIAEoCzIWLmhpZ2h3YXRlci52MS5Qb3NpdGlvbhINCgVzaGlmdBgDIAEoEiJHChVMb29rdXBPZmZzZXRzUmVzcG9uc2USLgoHb2Zmc2V0cxgBIAMoCzIdLmhpZ2h3YXRlci52MS5QYXJ0aXRpb25PZmZzZXQi7wEKD1BhcnRpdGlvbk9mZnNldBIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgDEhkKDHRpbWVzdGFtcF9tcxgDIAEoA0gAiAEBEhEKCWxvZ19zdGFydBgEIAEoAxIWCg5oaWdoX3dhdGVybWFyaxgFIAEoAxIZCgx1bnRpbF9vZmZzZXQYBiABKANIAYgBARIfChJsYXN0X3N0YWJsZV9vZmZzZXQYByABKANIAogBAUIPCg1fdGltZXN0YW1wX21zQg8KDV91bnRpbF9vZmZzZXRCFQoTX2xhc3Rfc3RhYmxlX29mZnNldCpACgRGb3JtEhQKEEZPUk1fVU5TUEVDSUZJRUQQABIQCgxGT1JNX0JBVENIRVMQARIQCgxGT1JNX1JFQ09SRFMQAjL1AQoLUmVhZFNlcnZpY2USPQoEUmVhZBIZLmhpZ2h3YXRlci52MS5SZWFkUmVxdWVzdBoaLmhpZ2h3YXRlci52MS5SZWFkUmVzcG9uc2USTQoKUmVhZFN0cmVhbRIfLmhpZ2h3YXRlci52MS5SZWFkU3RyZWFtUmVxdWVzdBoaLmhpZ2h3YXRlci52MS5SZWFkUmVzcG9uc2UoATABElgKDUxvb2t1cE9mZnNldHMSIi5oaWdod2F0ZXIudjEuTG9va3VwT2Zmc2V0c1JlcXVlc3QaIy5oaWdod2F0ZXIudjEuTG9va3VwT2Zmc2V0c1Jlc3BvbnNlYgZwcm90bzM", [file_highwater_v1_common]);
 
 /**
  * A position to read from.
@@ -254,6 +254,119 @@ export const UnreadableRangeSchema: GenMessage<UnreadableRange> = /*@__PURE__*/
   messageDesc(file_highwater_v1_read, 3);
 
 /**
+ * @generated from message highwater.v1.ReadStreamRequest
+ */
+export type ReadStreamRequest = Message<"highwater.v1.ReadStreamRequest"> & {
+  /**
+   * @generated from oneof highwater.v1.ReadStreamRequest.kind
+   */
+  kind: {
+    /**
+     * The first message of the stream.
+     *
+     * @generated from field: highwater.v1.ReadOpen open = 1;
+     */
+    value: ReadOpen;
+    case: "open";
+  } | {
+    /**
+     * All later messages: more credit.
+     *
+     * @generated from field: highwater.v1.Credit credit = 2;
+     */
+    value: Credit;
+    case: "credit";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message highwater.v1.ReadStreamRequest.
+ * Use `create(ReadStreamRequestSchema)` to create a new message.
+ */
+export const ReadStreamRequestSchema: GenMessage<ReadStreamRequest> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_read, 4);
+
+/**
+ * @generated from message highwater.v1.ReadOpen
+ */
+export type ReadOpen = Message<"highwater.v1.ReadOpen"> & {
+  /**
+   * @generated from field: string topic = 1;
+   */
+  topic: string;
+
+  /**
+   * @generated from field: uint32 partition = 2;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: highwater.v1.Position from = 3;
+   */
+  from?: Position | undefined;
+
+  /**
+   * @generated from field: highwater.v1.Form form = 4;
+   */
+  form: Form;
+
+  /**
+   * The initial credit, in bytes of batches. A batch is sent while any credit is left, so the credit may become
+   * negative by one batch.
+   *
+   * @generated from field: uint64 credit_bytes = 5;
+   */
+  creditBytes: bigint;
+
+  /**
+   * The maximum size of the batches in one response, in bytes. 0: the server's choice.
+   *
+   * @generated from field: uint32 bytes_max = 6;
+   */
+  bytesMax: number;
+
+  /**
+   * Collect at least this many bytes before sending a response, but wait no longer than wait_ms_max.
+   *
+   * @generated from field: uint32 bytes_min = 7;
+   */
+  bytesMin: number;
+
+  /**
+   * @generated from field: uint32 wait_ms_max = 8;
+   */
+  waitMsMax: number;
+
+  /**
+   * End the stream before the record with this offset. Absent: never.
+   *
+   * @generated from field: optional int64 until_offset = 9;
+   */
+  untilOffset?: bigint | undefined;
+
+  /**
+   * Whether a follower may answer. Followers learn about committed records slightly later than the leader.
+   *
+   * @generated from field: bool may_follow = 10;
+   */
+  mayFollow: boolean;
+
+  /**
+   * As in ReadRequest.
+   *
+   * @generated from field: string topic_id = 11;
+   */
+  topicId: string;
+};
+
+/**
+ * Describes the message highwater.v1.ReadOpen.
+ * Use `create(ReadOpenSchema)` to create a new message.
+ */
+export const ReadOpenSchema: GenMessage<ReadOpen> = /*@__PURE__*/
+  messageDesc(file_highwater_v1_read, 5);
+
+/**
  * @generated from message highwater.v1.Credit
  */
 export type Credit = Message<"highwater.v1.Credit"> & {
@@ -268,7 +381,7 @@ export type Credit = Message<"highwater.v1.Credit"> & {
  * Use `create(CreditSchema)` to create a new message.
  */
 export const CreditSchema: GenMessage<Credit> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_read, 4);
+  messageDesc(file_highwater_v1_read, 6);
 
 /**
  * @generated from message highwater.v1.LookupOffsetsRequest
@@ -290,7 +403,7 @@ export type LookupOffsetsRequest = Message<"highwater.v1.LookupOffsetsRequest"> 
  * Use `create(LookupOffsetsRequestSchema)` to create a new message.
  */
 export const LookupOffsetsRequestSchema: GenMessage<LookupOffsetsRequest> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_read, 5);
+  messageDesc(file_highwater_v1_read, 7);
 
 /**
  * @generated from message highwater.v1.PartitionPosition
@@ -320,7 +433,7 @@ export type PartitionPosition = Message<"highwater.v1.PartitionPosition"> & {
  * Use `create(PartitionPositionSchema)` to create a new message.
  */
 export const PartitionPositionSchema: GenMessage<PartitionPosition> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_read, 6);
+  messageDesc(file_highwater_v1_read, 8);
 
 /**
  * @generated from message highwater.v1.LookupOffsetsResponse
@@ -337,7 +450,7 @@ export type LookupOffsetsResponse = Message<"highwater.v1.LookupOffsetsResponse"
  * Use `create(LookupOffsetsResponseSchema)` to create a new message.
  */
 export const LookupOffsetsResponseSchema: GenMessage<LookupOffsetsResponse> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_read, 7);
+  messageDesc(file_highwater_v1_read, 9);
 
 /**
  * @generated from message highwater.v1.PartitionOffset
@@ -393,7 +506,7 @@ export type PartitionOffset = Message<"highwater.v1.PartitionOffset"> & {
  * Use `create(PartitionOffsetSchema)` to create a new message.
  */
 export const PartitionOffsetSchema: GenMessage<PartitionOffset> = /*@__PURE__*/
-  messageDesc(file_highwater_v1_read, 8);
+  messageDesc(file_highwater_v1_read, 10);
 
 /**
  * The form in which records are sent.
@@ -441,6 +554,16 @@ export const ReadService: GenService<{
   read: {
     methodKind: "unary";
     input: typeof ReadRequestSchema;
+    output: typeof ReadResponseSchema;
+  },
+  /**
+   * Sends records as they arrive, while the client has credit left, in bytes of records.
+   *
+   * @generated from rpc highwater.v1.ReadService.ReadStream
+   */
+  readStream: {
+    methodKind: "bidi_streaming";
+    input: typeof ReadStreamRequestSchema;
     output: typeof ReadResponseSchema;
   },
   /**
