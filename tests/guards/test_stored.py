@@ -51,9 +51,13 @@ def test_conditions_find_a_field_in_a_record_whose_tree_would_not_fit(scene):
 
 
 def test_a_call_in_json_returns_records_whose_headers_would_not_fit_into_a_tree(scene):
-    for _ in range(10):
-        store(scene, APP, "a", dict.fromkeys(map(str, range(65_000)), "a"))
-    succeeds(scene, "POST /v1/calls/PeekQueue", {"topic": APP, "group": APP, "with_records": True})
+    record = {"value=4": "a", "headers=5": [{"name=1": "a", "value=2": "a"}] * 1_000}
+    request = over_grpc.encode({"topic=2": APP, "records=6": {"records=1": [record] * 60}})
+    with over_grpc.connect(scene) as channel:
+        for _ in range(10):
+            assert isinstance(over_grpc.call(channel, "/highwater.v1.ProduceService/Produce", APP, request), bytes)
+    peek = {"topic": APP, "group": APP, "with_records": True, "messages_max": 600}
+    succeeds(scene, "POST /v1/calls/PeekQueue", peek)
     scene.restart()
 
 

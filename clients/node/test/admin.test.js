@@ -32,6 +32,22 @@ test('mistakes are refused', async t => {
   await assert.rejects(client.admin.deleteTopic({ name: 'missing' }), { code: 'UNKNOWN_TOPIC' })
 })
 
+test('a value of another type is not converted', async t => {
+  const { client, topic } = await setUp(t)
+  const position = { at: { case: 'offset', value: '' } }
+  const requests = [
+    ['createTopic', { name: 'new', validateOnly: 'false' }],
+    ['setPassword', { name: 'bob', password: { value: 'secret' } }],
+    ['alterTopic', { name: topic, set: new Map([['retention.ms', '1d']]) }],
+    ['alterTopic', { name: topic, set: { 'retention.ms': null } }],
+    ['lookupOffsets', { topic, positions: [{ position }] }],
+    ['dropDead', { topic, group: 'mail', filter: new Map([['partition', 1]]) }],
+    ['dropDead', { topic, group: 'mail', filter: { partition: '' } }],
+    ['dropDead', { topic, group: 'mail', filter: { cause: 'EXPIRED' } }],
+  ]
+  for (const [name, request] of requests) await assert.rejects(client.admin[`${name}`](request), /TypeError.* must be/)
+})
+
 test('a change whose answer is lost is not repeated', async t => {
   const { client, topic } = await setUp(t)
   const relay = await startRelay(t)

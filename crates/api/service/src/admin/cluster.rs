@@ -4,11 +4,12 @@
 //! the metadata image; the current controller acts on it.
 
 use highwater_broker::cluster_description::NodeReport;
+use highwater_broker::controller::ControllerError;
 use highwater_broker::controller::health::{
     Disk, Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without,
 };
 use highwater_metadata::plan::{PlanLimits, next_steps};
-use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, decide};
+use highwater_metadata::{Assignment, Command, CommandError, Member, MetadataImage, NodeState, decide};
 use highwater_proto::internal::v1::{DescribeReplicas, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
@@ -51,6 +52,12 @@ impl Service {
             self.cluster_description.announce_stop();
         }
         let image = self.router.image();
+        // A mistyped id would pass every check.
+        if let Some(node) = without.filter(|node| image.member(*node).is_none() && !image.is_removed(*node))
+            && !asks_for_itself
+        {
+            return Err(ControllerError::Refused(CommandError::UnknownNode { node }).into());
+        }
         let parts = DescribeReplicas { with_queue_findings: without.is_none(), ..Default::default() };
         let described = self.cluster_description.described_with(None, parts).await;
         let queues = self.queue_health(&described);

@@ -236,7 +236,9 @@ async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueReq
     // The groups of a stream begin without a limit.
     config.retries_without_limit &= now.is_none_or(|now| now.attempts_max == config.attempts_max);
     let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;
-    if !is_new && !request.if_missing {
+    if !is_new && request.if_missing {
+        config = queues.config(&group).unwrap_or(config);
+    } else if !is_new {
         match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {
             Answer::Configure(result) => result?,
             other => return Err(mismatched(&other)),

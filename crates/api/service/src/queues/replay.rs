@@ -74,6 +74,9 @@ impl Service {
     pub(crate) async fn replay(&self, mut request: v1::ReplayRequest) -> Result<v1::ReplayResponse> {
         self.require(FeatureLevel::SIXTEEN, "a replay")?;
         self.check_history(&request.topic, &request.group)?;
+        if let Some(unknown) = request.endings.iter().find(|ending| v1::MessageEnding::try_from(**ending).is_err()) {
+            return Err(ApiError::invalid(format!("{unknown} is no ending of a message that this node knows")));
+        }
         let conditions: Vec<Condition> = parse_conditions(&request.conditions)?;
         if !conditions.iter().all(Condition::is_simple) {
             self.require(FeatureLevel::CONDITIONS, "a condition with quotes or several comparisons")?;

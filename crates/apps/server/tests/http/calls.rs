@@ -44,6 +44,31 @@ async fn a_mistake_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_accepted_and_then_ignored() {
+    let fixture = Fixture::new().await;
+    let http = fixture.http();
+    for (name, repeated) in [
+        ("CreateTopic", r#"{"name":"new","validate_only":true,"validateOnly":false}"#),
+        ("AlterTopic", r#"{"name":"orders","set":{"retention.ms":"1d","retention.ms":"1s"}}"#),
+        ("SeekGroup", r#"{"group":"mail","targets":[{"topic":"other","topic":"orders"}]}"#),
+    ] {
+        let refusal = http.post(&format!("/v1/calls/{name}"), repeated).await.is(400);
+        assert!(refusal["detail"].as_str().unwrap().contains("is given twice"), "{refusal}");
+    }
+    call(&http.with("idempotency-key", "1"), "ListTopics", json!({}), 400).await;
+
+    let set = |attempts: u32| json!({"topic": "orders", "group": "mail", "if_missing": true, "settings": {"attempts_max": attempts}});
+    call(&http, "SetQueue", set(3), 200).await;
+    assert_eq!(call(&http, "SetQueue", set(9), 200).await["settings"]["attempts_max"], 3);
+    call(&http, "DropDead", json!({"topic": "orders", "group": "mail", "filter": {"cause": 99}}), 400).await;
+    let replay = json!({"topic": "orders", "group": "mail", "from": {"offset": 0}, "endings": [99]});
+    assert!(call(&http, "Replay", replay, 400).await["detail"].as_str().unwrap().contains("99"));
+    call(&http, "SetNodeState", json!({"node": 1, "state": 99}), 400).await;
+    let health = http.post("/v1/calls/ClusterHealth", json!({"without_node": 9})).await;
+    assert!(health.text.contains("has no node 9"), "{}", health.text);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_listed_call_answers_an_empty_request_or_refuses_it() {
     let fixture = Fixture::new().await;
     let http = fixture.http();

@@ -1,6 +1,7 @@
 //! Every simple call of `highwater.v1`, with its request and its answer in JSON. The reasons are in `docs/adr/187`.
 
 mod answer;
+mod repeats;
 
 use std::sync::LazyLock;
 
@@ -69,7 +70,8 @@ impl Call {
     }
 
     fn encode_request(&self, json: &[u8]) -> Result<Bytes> {
-        let request = highwater_json::read_as(descriptor_of(self.request)?, json);
+        let kind = descriptor_of(self.request)?;
+        let request = repeats::refuse(&kind, json).and_then(|()| highwater_json::read_as(kind, json));
         Ok(request.map_err(|error| invalid_body(json, &error))?.encode_to_vec().into())
     }
 
@@ -123,6 +125,10 @@ pub(super) async fn list_calls(client: Client, _: Query<NoOptions>) -> Result<Js
 pub(super) async fn make_call(client: Client, Path(name): Path<String>, request: Request) -> Result<Response> {
     let call = Call::find(&name)?;
     let (head, body) = request.into_parts();
+    if head.headers.contains_key("idempotency-key") {
+        let text = "this path does not recognize a repeated request; remove the header Idempotency-Key";
+        return Err(Problem::invalid(text));
+    }
     let bytes = body::small_with_growth(&client, body, DECODED_GROWTH).await?;
     let request = client.aside(move || call.encode_request(json_of(&head, &bytes)?)).await??;
     let answer = (call.run)(&client, request).await?;

@@ -35,6 +35,10 @@ pub(in crate::queues) struct Wanted {
 impl Wanted {
     pub(in crate::queues) fn parse(filter: Option<&v1::DeadFilter>) -> Result<Self> {
         let fields = filter.cloned().unwrap_or_default();
+        // Its accessor would turn an unknown cause into none, which selects every dead letter.
+        if v1::DeathCause::try_from(fields.cause).is_err() {
+            return Err(ApiError::invalid(format!("{} is no cause of a death that this node knows", fields.cause)));
+        }
         let conditions = parse_conditions(&fields.conditions)?.into();
         Ok(Self { fields, conditions })
     }
