@@ -6,14 +6,16 @@ import resource
 import selectors
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
+from redis import ResponseError
 
 import over_grpc
 import over_kafka
 from clusters import running
 from nodes import SECONDS_MAX
-from scene import APP, MEMORY_BYTES, SETTINGS, Scene, authorization
+from scene import APP, MEMORY_BYTES, SETTINGS, STREAM, Scene, authorization
 from test_together import fill_sets
 
 FETCH = 1
@@ -127,3 +129,23 @@ def test_thousands_of_descriptions_of_a_queue_take_little_memory(scene):
     request = over_grpc.encode({"topic=1": "app-wide", "group=2": APP})
     with scene.resident_within(100 << 20):
         call_together(scene, 12, "/highwater.v1.OperatorService/DescribeQueueSetup", request)
+
+
+@pytest.mark.parametrize("command", ["PUBLISH {} a", "SUBSCRIBE {}", "PSUBSCRIBE {}", "PUBSUB NUMSUB {}"])
+def test_the_name_of_a_channel_is_measured_before_it_is_escaped(scene, command):
+    words = [b"\xff" * 16_000_000 if word == "{}" else word for word in command.split()]
+    with scene.resident_within(80 << 20), scene.redis("nobody") as redis, contextlib.suppress(ResponseError):
+        redis.execute_command(*words, NEVER_DECODE=True)
+    scene.check_writes()
+
+
+@pytest.mark.parametrize("after", ["0", "9-9"])
+def test_a_read_of_many_streams_occupies_few_threads(scene, after):
+    def threads():
+        return len(list(Path(f"/proc/{scene.nodes.pid()}/task").iterdir()))
+
+    with scene.redis(APP) as redis:
+        redis.xadd(STREAM, {"a": "b" * 500_000}, id="2-2")
+        before = threads()
+        redis.execute_command("XREAD", "COUNT", 1, "BLOCK", 500, "STREAMS", *[STREAM] * 1_000, *[after] * 1_000)
+    assert threads() - before <= 16

@@ -81,6 +81,7 @@ message! { Reply { receivers = 1, subscribers = 2 } }
 #[derive(Clone, Debug)]
 pub struct Broadcast(pub(crate) Service);
 
+/// Comes before the check of the permission, which makes several copies of a name.
 fn check_name(name: &[u8]) -> Result<()> {
     match name.len() <= NAME_BYTES_MAX {
         true => Ok(()),
@@ -98,8 +99,9 @@ impl Broadcast {
         Box::pin(async move {
             let service = &self.0;
             let check = |it: &Publication| {
+                check_name(&it.channel)?;
                 service.check("broadcast", &Access::channel(Operation::Write, &it.channel))?;
-                service.require(FeatureLevel::EIGHTEEN, "a channel").and_then(|()| check_name(&it.channel)).map(|()| 0)
+                service.require(FeatureLevel::EIGHTEEN, "a channel").map(|()| 0)
             };
             let mut results: Vec<Result<u64>> = publications.iter().map(check).collect();
             let allowed = publications.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
@@ -119,10 +121,18 @@ impl Broadcast {
     }
 
     /// Returns the numbers of subscribers on all nodes, of these names or of all, as far as the client may see them.
-    pub fn subscribers(&self, kind: Kind, names: Option<Vec<Bytes>>) -> BoxFuture<'_, Result<BTreeMap<Bytes, u64>>> {
+    pub fn subscribers(
+        &self,
+        kind: Kind,
+        mut names: Option<Vec<Bytes>>,
+    ) -> BoxFuture<'_, Result<BTreeMap<Bytes, u64>>> {
         Box::pin(async move {
             let (service, mut counts) = (&self.0, BTreeMap::new());
             service.check_contact("count_subscribers")?;
+            if let Some(names) = &mut names {
+                // Nobody can have subscribed to the others.
+                names.retain(|name| check_name(name).is_ok());
+            }
             let mut matching = service.matching();
             for name in names.iter().flatten() {
                 service.check("count_subscribers", &Access::channel(Operation::Describe, name))?;

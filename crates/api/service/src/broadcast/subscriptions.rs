@@ -318,11 +318,12 @@ impl Subscriber {
     }
 
     fn add(&mut self, kind: Kind, name: &[u8], fixed: &[u8]) -> Result<()> {
+        check_name(name)?;
         let needed = match kind {
             Kind::Pattern => Access::channels(Operation::Read, fixed),
             Kind::Channel | Kind::Separate => Access::channel(Operation::Read, name),
         };
-        self.service.check("subscribe", &needed).and_then(|()| check_name(name))?;
+        self.service.check("subscribe", &needed)?;
         let subject = (kind, Bytes::copy_from_slice(name));
         if self.subjects.contains_key(&subject) {
             return Ok(());

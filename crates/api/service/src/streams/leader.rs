@@ -77,7 +77,7 @@ impl Leader<'_> {
         match call {
             StreamCall::Add(additions) => Box::pin(self.add(additions)),
             StreamCall::Read(span) => Box::pin(self.read(*span)),
-            StreamCall::Wait { first } => Box::pin(self.waiting(self.log().until_record(*first))),
+            StreamCall::Wait { first } => Box::pin(self.waiting(self.log().until_record(*first, None))),
             StreamCall::Length {} => Box::pin(async { Ok(StreamReply::counted(self.log().length())) }),
             StreamCall::Describe { has_ends } => Box::pin(self.describe(*has_ends)),
             StreamCall::Delete { ids, references, acks } => Box::pin(self.delete(ids, *references, *acks)),

@@ -4,10 +4,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use futures_util::future::OptionFuture;
 use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom, View, decode_batches, is_compressed};
 use highwater_proto::v1;
 use highwater_types::batch::{BatchError, each_record};
 use highwater_types::{Offset, OffsetRange, RecordId};
+use tokio::sync::Semaphore;
 
 use crate::produce::plain::bytes_at_most;
 use crate::read::kept_message_of;
@@ -226,11 +228,15 @@ impl<'a> Log<'a> {
         Ok((low, false))
     }
 
-    /// Resolves when there is a record from an id on, or when the log has changed since it was searched.
-    pub(super) async fn until_record(self, first: RecordId) -> Result<()> {
+    /// Resolves when there is a record from an id on, or when the log has changed since it was searched. The search takes
+    /// one of the `turns`, if it is among many.
+    pub(super) async fn until_record(self, first: RecordId, turns: Option<&Semaphore>) -> Result<()> {
+        let turn = OptionFuture::from(turns.map(Semaphore::acquire)).await;
         let mut committed = self.partition.committed();
         committed.mark_unchanged();
-        if self.page(Span::from(first, 1)).await?.0.is_empty() {
+        let is_idle = self.page(Span::from(first, 1)).await?.0.is_empty();
+        drop(turn);
+        if is_idle {
             let _stopped = committed.changed().await;
         }
         Ok(())

@@ -1,8 +1,10 @@
 //! The calls that concern several streams which one node leads.
 
-use futures_util::future::{join_all, select_all};
+use futures_util::future::select_all;
+use futures_util::stream::{self, StreamExt};
 use highwater_groups::queue::Assignment;
 use highwater_types::{ErrorCode, RecordId};
+use tokio::sync::Semaphore;
 
 use super::{Leader, expiry};
 use crate::local_replica::LocalReplica;
@@ -11,10 +13,13 @@ use crate::streams::calls::{Interest, Span, Watch};
 use crate::streams::{StreamCall, StreamReply};
 use crate::{ApiError, Result, Service};
 
+/// The most streams that one call searches at the same time. Each search can occupy a thread.
+const SEARCHES_MAX: usize = 8;
+
 /// Returns for each stream whether it is idle. One that this node does not lead, or that lacks the group, is not.
 pub(super) async fn survey(service: &Service, watches: &[Watch]) -> Result<StreamReply> {
     let checks: Vec<_> = watches.iter().map(|watch| is_idle(service, watch)).collect();
-    let results = join_all(checks).await.into_iter().map(|is_idle| is_idle.unwrap_or(false)).collect();
+    let results = stream::iter(checks).buffered(SEARCHES_MAX).map(|is_idle| is_idle.unwrap_or(false)).collect().await;
     Ok(StreamReply { results, ..StreamReply::default() })
 }
 
@@ -23,7 +28,8 @@ pub(super) async fn wait_for_any(service: &Service, watches: &[Watch]) -> Result
     if watches.is_empty() {
         return Err(ApiError::new(ErrorCode::Internal, "a wait for several streams names none"));
     }
-    let waits: Vec<_> = watches.iter().map(|watch| Box::pin(wait(service, watch))).collect();
+    let searches = Semaphore::new(SEARCHES_MAX);
+    let waits: Vec<_> = watches.iter().map(|watch| Box::pin(wait(service, watch, &searches))).collect();
     let _ended = select_all(waits).await;
     Ok(StreamReply::default())
 }
@@ -56,13 +62,13 @@ async fn is_idle(service: &Service, watch: &Watch) -> Result<bool> {
     }
 }
 
-async fn wait(service: &Service, watch: &Watch) -> Result<StreamReply> {
+async fn wait(service: &Service, watch: &Watch, searches: &Semaphore) -> Result<StreamReply> {
     let (replica, queue) = find(service, watch)?;
-    let call = match watch.interest {
-        Interest::Entries { first } => StreamCall::Wait { first },
-        Interest::Messages { .. } => StreamCall::WaitForMessage {},
-    };
-    Leader { service, replica: &replica, queue: &queue }.answer(&call).await
+    let leader = Leader { service, replica: &replica, queue: &queue };
+    match watch.interest {
+        Interest::Entries { first } => Box::pin(leader.waiting(leader.log().until_record(first, Some(searches)))).await,
+        Interest::Messages { .. } => leader.answer(&StreamCall::WaitForMessage {}).await,
+    }
 }
 
 impl Leader<'_> {
