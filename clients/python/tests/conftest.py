@@ -57,6 +57,8 @@ class Node:
     def freeze(self) -> None:
         """Stop the node without closing its connections."""
         self._process.send_signal(signal.SIGSTOP)
+        # Its threads go on until the one that gets the signal is scheduled, and could still answer a request.
+        os.waitpid(self._process.pid, os.WUNTRACED)
 
     def run(self, *arguments: str) -> list[Any]:
         """Run a command of the binary, and return the objects that it prints."""
