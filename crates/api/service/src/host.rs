@@ -201,3 +201,13 @@ impl Running {
         Box::pin(self.0.ensure_node_secret())
     }
 }
+
+/// Returns the handlers of all calls that other nodes make of this one.
+pub(crate) fn handlers() -> crate::relay::Handlers {
+    let mut handlers = crate::relay::Handlers::default();
+    crate::queues::register_calls(&mut handlers);
+    crate::messaging::register_calls(&mut handlers);
+    crate::streams::register_calls(&mut handlers);
+    crate::broadcast::register_calls(&mut handlers);
+    handlers
+}

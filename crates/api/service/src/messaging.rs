@@ -15,7 +15,7 @@ mod blocking;
 mod channel;
 mod connection;
 mod hosts;
-pub(crate) mod limits;
+mod limits;
 pub(crate) mod links;
 pub(crate) mod mailbox;
 mod operate;
@@ -32,6 +32,7 @@ use highwater_types::PartitionId;
 pub use self::blocking::{Blocked, Blocking};
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
 pub use self::connection::{ChannelInfo, Connection, ConnectionInfo, ConsumerInfo, Peer};
+pub(crate) use self::limits::register_calls;
 pub use self::protocol::QueueStatus;
 use crate::locked;
 

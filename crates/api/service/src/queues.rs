@@ -52,8 +52,8 @@ pub use highwater_groups::queue::{AckToken, Batching, FROM_SOURCE, Terms};
 pub use highwater_routing::extensions::QUEUE_TOPIC;
 pub use highwater_routing::topology::DEFAULT_VHOST;
 
-pub(crate) use self::calls::{Call, Repeats, Reply, answer_to_wire};
-pub use self::calls::{Counts, Delivery, Proto, Verdict};
+pub(crate) use self::calls::{AtLeader, Count, Leader, LeaderCall, Manner, Purge, Repeats, Store, register_calls};
+pub use self::calls::{Counts, Delivery, Verdict};
 pub(crate) use self::catch_up::catch_up;
 pub(crate) use self::conditions::{Conditions, Oldest};
 pub(crate) use self::declared::Declared;
@@ -70,3 +70,4 @@ pub use self::settings::default_queue_settings;
 pub(crate) use self::setup::stuck_text;
 pub(crate) use self::watch::Watches;
 pub use self::worker::{Deliveries, Worker};
+pub use crate::relay::Proto;

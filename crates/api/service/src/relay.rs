@@ -4,8 +4,10 @@
 //! - Nothing on the stream waits for memory, so no client can hold up another.
 //! - When the stream ends, both sides detach every link that used it.
 
+mod calls;
 mod originals;
 mod pieces;
+mod proto;
 mod serve;
 
 use std::collections::BTreeMap;
@@ -13,10 +15,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use highwater_proto::internal::LINK_QUEUES;
 use highwater_types::{ErrorCode, NodeId};
 
+pub(crate) use self::calls::{Handlers, NodeCall, decode_reply, encode_call};
 use self::pieces::{Reader, Writer};
+pub use self::proto::Proto;
 use crate::forward::{Effect, Leader, repeatable};
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{Inbound, LinkId, Notice, Request, Sink, turn_away};
@@ -42,15 +47,46 @@ impl Drop for Unanswered {
 }
 
 impl Service {
-    /// Has another node answer a call to a queue. One without a time limit only waits, and ends there when it is dropped here.
-    pub(crate) async fn ask_at(
+    /// Has another node answer a call. One without a time limit only waits, and ends there when it is dropped here.
+    pub(crate) async fn ask_at<C: NodeCall>(
         &self,
         node: NodeId,
-        call: Bytes,
+        head: &C::Head,
+        call: &C,
         effect: Effect,
         limit: Option<Duration>,
-    ) -> Result<Bytes> {
-        let (link, mailbox) = (self.messaging.new_link_id(), Mailbox::default());
+    ) -> Result<C::Reply> {
+        let reply = self.send_call(node, encode_call(head, call), effect, limit).await?;
+        decode_reply::<C>(&reply)
+    }
+
+    /// Makes the same call at several nodes. Returns the replies of those that have answered in time.
+    pub(crate) async fn ask_each<C: NodeCall<Head = ()>>(
+        &self,
+        nodes: &[NodeId],
+        call: &C,
+        limit: Duration,
+    ) -> Vec<C::Reply> {
+        if nodes.is_empty() {
+            return Vec::new();
+        }
+        let encoded = encode_call(&(), call);
+        let calls: Vec<_> =
+            nodes.iter().map(|node| self.send_call(*node, encoded.clone(), Effect::Change, Some(limit))).collect();
+        let replies = join_all(calls).await.into_iter().flatten();
+        replies.filter_map(|reply| decode_reply::<C>(&reply).ok()).collect()
+    }
+
+    /// Returns the other nodes that this one reaches.
+    pub(crate) fn reached_nodes(&self) -> Vec<NodeId> {
+        let mut nodes: Vec<_> = self.router.image().nodes().map(|known| known.node).collect();
+        nodes.retain(|node| *node != self.router.node() && self.peers.is_connected(*node));
+        nodes
+    }
+
+    async fn send_call(&self, node: NodeId, call: Bytes, effect: Effect, limit: Option<Duration>) -> Result<Bytes> {
+        let link = self.messaging.new_link_id();
+        let mailbox = Mailbox::default();
         let ask =
             Inbound::Ask(Request::Ask { call, is_wait: limit.is_none() }, Sink { link, mailbox: mailbox.clone() });
         let mut unanswered = Unanswered(link, Some(self.attach_at(node, ask)));

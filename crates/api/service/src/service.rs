@@ -102,6 +102,7 @@ pub(crate) struct Shared {
     pub(crate) connections: crate::connections::Connections,
     /// The users that were disconnected for their memory, until it is freed.
     pub(crate) barred_users: Mutex<BTreeSet<UserName>>,
+    pub(crate) handlers: crate::relay::Handlers,
     pub(crate) relays: crate::relay::Relays,
     pub(crate) partition_chooser: produce::PartitionChooser,
     traces: Traces,
@@ -157,6 +158,7 @@ impl Shared {
             oldest: Default::default(),
             connections: Default::default(),
             barred_users: Default::default(),
+            handlers: crate::host::handlers(),
             relays: crate::relay::Relays::default(),
             partition_chooser: produce::PartitionChooser::default(),
             logins: login::Logins::new(options.login),

@@ -16,7 +16,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
 use highwater_metadata::{Access, SQS_GROUP, Topic};
 pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SigningKey, SqsQueue};
 use highwater_types::{ErrorCode, FeatureLevel, Operation, TopicPartition};
@@ -26,7 +25,7 @@ pub(crate) use self::endpoints::{is_of_endpoint, listed_arguments};
 pub use self::move_tasks::{NO_SOURCE, NO_TARGET};
 pub use self::store::{NewRecord, Position};
 pub use self::topics::{Routed, SnsTopic, Subscription};
-use crate::queues::{CALLS_MAX, Call, Counts, Reply, Worker};
+use crate::queues::{Count, Counts, Purge, Worker};
 use crate::{ApiError, Result, Service};
 
 /// The operations of one request. `action` is their name in the audit.
@@ -91,7 +90,7 @@ impl SqsService {
             };
             let purge = async {
                 let queue = self.0.sqs_queue(name)?;
-                call_all(&self.0.sqs_worker(&queue)?, || Call::Purge).await?;
+                self.0.sqs_worker(&queue)?.call_all(|| Purge {}).await?;
                 match queue.is_fifo {
                     true => self.0.commit_sqs(&|image| changes::edited(image, name, &forget)).await?,
                     false => Ok(()),
@@ -128,19 +127,13 @@ impl Service {
         let topic = self.sqs_topic(queue)?;
         let observer = of_queue(Worker::observer(self, topic.name.as_str(), queue.group(), SQS_GROUP, None)?, queue)?;
         let mut sum = Counts::default();
-        for part in call_all(&observer, || Call::Count).await?.into_iter().filter_map(|reply| reply.counts) {
+        for part in observer.call_all(|| Count {}).await?.into_iter().map(|reply| reply.counts) {
             sum.visible += part.visible;
             sum.in_flight += part.in_flight;
             sum.delayed += part.delayed;
         }
         Ok(sum)
     }
-}
-
-/// Makes a call in every partition of a queue.
-fn call_all(worker: &Worker, call: fn() -> Call) -> BoxFuture<'_, Result<Vec<Reply>>> {
-    let calls = stream::iter(0..worker.topic.partition_count()).map(move |partition| worker.call(partition, call()));
-    Box::pin(calls.buffered(CALLS_MAX).try_collect())
 }
 
 /// Fails if the name of the queue's topic belongs to a later one.

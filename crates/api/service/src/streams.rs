@@ -21,34 +21,36 @@ mod named_queues;
 mod other_topics;
 mod survey;
 mod turns;
+mod types;
 mod values;
 
 use std::sync::Arc;
 
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_metadata::queue_names::OF_VALUES;
-use highwater_metadata::{Access, Setting, Topic, known_names, queue_names};
+use highwater_metadata::{Access, MetadataImage, Setting, Topic, known_names, queue_names};
 use highwater_routing::topology::DEFAULT_VHOST;
-use highwater_types::{ErrorCode, Operation, TopicName};
+use highwater_types::{ErrorCode, Operation, TopicId, TopicName};
 
 pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selection, Transfer};
 pub use highwater_metadata::queue_names::OF_PARTITION;
 pub use highwater_metadata::stream_names::{DATABASES, escape, split_database, unescape};
 
 pub(crate) use self::appender::{Appenders, Foreign};
-pub use self::calls::{
-    Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, Lock, MemberRange, NewEntry, References, Refused,
-    Removal, Span, Summary, Trim, ValueKind,
-};
-pub(crate) use self::calls::{StreamCall, StreamReply};
+pub(crate) use self::calls::register_calls;
+use self::calls::{Action, Enclosed, OnStream, Rules, StreamCall};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
-pub(crate) use self::leader::{answer, keep_last_id};
+pub(crate) use self::leader::keep_last_id;
 pub(crate) use self::other_topics::Ids;
 pub use self::other_topics::{NewRecord, OtherTopic};
 use self::other_topics::{no_stream, partition_named};
 pub use self::survey::{Survey, Wanted};
-use crate::queues::{Call, Worker};
+pub use self::types::{
+    Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, Lock, MemberRange, NewEntry, References, Refused,
+    Removal, Span, Summary, Trim, ValueKind,
+};
+use crate::queues::{Manner, Worker};
 use crate::{ApiError, Result, Service};
 
 /// The longest name, in bytes.
@@ -181,11 +183,6 @@ impl Stream {
         }
     }
 
-    /// Returns the topic and the partition whose leader answers a call.
-    fn find_target(&self, kind: Kind, call: &StreamCall) -> Result<Option<(Arc<Topic>, u32)>> {
-        if call.needs_stream() { Ok(self.find(kind)?.map(|topic| (topic, 0))) } else { self.find_entries() }
-    }
-
     /// Returns the topics that a deletion of the name removes. Beside a topic that is not its stream, that is only the one of its
     /// lock and sorted set.
     fn own_topics(&self) -> Result<Vec<Arc<Topic>>> {
@@ -201,52 +198,64 @@ impl Stream {
         [self.name.as_str(), if kind == Kind::Values { OF_VALUES } else { "" }].concat()
     }
 
+    /// Returns the topic and the partition whose leader answers a call.
+    fn find_target(&self, action: Action) -> Result<Option<(Arc<Topic>, u32)>> {
+        match action.own_topic() {
+            Some(kind) => Ok(self.find(kind)?.map(|topic| (topic, 0))),
+            None => self.find_entries(),
+        }
+    }
+
     /// Checks a permission, and has the leader answer a call.
-    async fn ask(
+    async fn ask<C: StreamCall>(
         &self,
         action: &'static str,
         operation: Operation,
-        kind: Kind,
-        call: StreamCall,
-    ) -> Result<Option<StreamReply>> {
+        call: C,
+    ) -> Result<Option<C::Reply>> {
         self.service.hold_access(action, &self.access(operation))?;
-        self.call(kind, None, call).await
+        self.call(None, call).await
     }
 
     /// Has the leader answer a call, for a queue group and a worker if there are names.
-    async fn call(
-        &self,
-        kind: Kind,
-        names: Option<(GroupId, WorkerId)>,
-        call: StreamCall,
-    ) -> Result<Option<StreamReply>> {
-        let mut found = self.find_target(kind, &call)?;
+    async fn call<C: StreamCall>(&self, names: Option<(GroupId, WorkerId)>, call: C) -> Result<Option<C::Reply>> {
+        let Some((worker, partition)) = self.prepare_call(names, C::RULES).await? else { return Ok(None) };
+        match worker.call(partition, OnStream(call)).await {
+            Ok(Enclosed(reply)) => Ok(Some(reply)),
+            Err(error) => Box::pin(self.unless_deleted(worker.topic().id, error)).await.map(|()| None),
+        }
+    }
+
+    /// Checks a call, and returns the worker that makes it, with the number of the partition.
+    async fn prepare_call(&self, names: Option<(GroupId, WorkerId)>, rules: Rules) -> Result<Option<(Worker, u32)>> {
+        let mut found = self.find_target(rules.action)?;
         if found.is_none() {
             self.service.confirm_topics().await?;
-            found = self.find_target(kind, &call)?;
+            found = self.find_target(rules.action)?;
         }
         let Some((topic, partition)) = found else { return Ok(None) };
-        if let Some((level, what)) = call.later_level() {
+        if let Some((level, what)) = rules.later_level {
             self.service.require(level, what)?;
         }
-        if !call.only_reads() && !call.only_waits() {
+        if rules.action.manner() == Manner::Change {
             self.service.note_write(topic.replicas);
         }
-        let id = topic.id;
-        let router = &self.service.router;
         if let Some((group, _)) = &names {
-            named_queues::check_call(&router.image(), &topic, group, &call)?;
+            named_queues::check_call(&self.service.router.image(), &topic, group, rules.action)?;
         }
-        let worker = Worker::of_stream(&self.service, topic, names, matches!(call, StreamCall::Take(_)))?;
-        let is_deleted = |image: &highwater_metadata::MetadataImage| image.topic_by_id(id).is_none();
-        match worker.call(partition, Call::Stream(call)).await {
-            Ok(reply) => Ok(Some(reply.stream.map(|reply| *reply).unwrap_or_default())),
-            Err(error) if error.code == ErrorCode::UnknownTopic || is_deleted(&router.image()) => {
-                // The leader has deleted an expired stream, and the client may create the next one at once.
-                let _behind = tokio::time::timeout(keys::METADATA_TIMEOUT, router.until(is_deleted)).await;
-                Ok(None)
-            }
-            Err(error) => Err(error),
+        let worker = Worker::of_stream(&self.service, topic, names, rules.action == Action::Take)?;
+        Ok(Some((worker, partition)))
+    }
+
+    /// Fails with the error of a call, unless its reason is that the topic has been deleted.
+    async fn unless_deleted(&self, topic: TopicId, error: ApiError) -> Result<()> {
+        let router = &self.service.router;
+        let is_deleted = |image: &MetadataImage| image.topic_by_id(topic).is_none();
+        if error.code != ErrorCode::UnknownTopic && !is_deleted(&router.image()) {
+            return Err(error);
         }
+        // The leader has deleted an expired stream, and the client may create the next one at once.
+        let _behind = tokio::time::timeout(keys::METADATA_TIMEOUT, router.until(is_deleted)).await;
+        Ok(())
     }
 }

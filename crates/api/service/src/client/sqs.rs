@@ -17,7 +17,7 @@ impl Client {
     pub fn call_sqs_leader(&self, call: Bytes) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
             self.check_node()?;
-            self.0.while_allowed(crate::queues::answer_to_wire(&self.0, call)).await
+            self.0.while_allowed(self.0.answer_node(call)).await
         })
     }
 }

@@ -5,26 +5,23 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use highwater_routing::limit::Limit;
 use highwater_routing::misuse::Misuse;
-use highwater_types::{message, wire};
+use highwater_types::message;
 
 use super::{Connection, locked};
-use crate::forward::Effect;
-use crate::{ApiError, Service};
-
-/// The first byte of the call between nodes. It needs feature level 22, as does every limit.
-pub(crate) const COUNT_FORMAT: u8 = 0x48;
+use crate::Service;
+use crate::relay::{Handlers, NodeCall};
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-struct Question {
+/// Asks a node for its connections. Needs feature level 22, as does every limit.
+struct CountConnections {
     user: Option<String>,
     vhost: String,
 }
 
-message! { Question { user = 1, vhost = 2 } }
+message! { CountConnections { user = 1, vhost = 2 } }
 
 #[derive(Default)]
 struct Counts {
@@ -34,6 +31,22 @@ struct Counts {
 }
 
 message! { Counts { user_connections = 1, user_channels = 2, vhost_connections = 3 } }
+
+impl NodeCall for CountConnections {
+    const FORMAT: u8 = 0x48;
+    const PATH: &'static [u32] = &[];
+
+    type Head = ();
+    type Reply = Counts;
+
+    fn answer<'a>(&'a self, service: &'a Service, (): &'a ()) -> BoxFuture<'a, crate::Result<Counts>> {
+        Box::pin(async move { Ok(service.count_here(self)) })
+    }
+}
+
+pub(crate) fn register_calls(handlers: &mut Handlers) {
+    handlers.register::<CountConnections>();
+}
 
 impl Connection {
     /// Fails if this connection, or its newest channel, is beyond a limit of that kind.
@@ -47,8 +60,9 @@ impl Connection {
             if of_user.is_none() && of_vhost.is_none() {
                 return Ok(());
             }
-            let counts =
-                service.count_everywhere(Question { user: name.map(str::to_owned), vhost: vhost.to_owned() }).await;
+            let counts = service
+                .count_everywhere(CountConnections { user: name.map(str::to_owned), vhost: vhost.to_owned() })
+                .await;
             let user = name.or(self.claimed_user()).unwrap_or_default();
             let misuse = match (limit, of_user, of_vhost) {
                 (Limit::Channels, Some(max), _) if counts.user_channels > max => Misuse::UserChannels { user, max },
@@ -66,16 +80,9 @@ impl Connection {
 }
 
 impl Service {
-    async fn count_everywhere(&self, question: Question) -> Counts {
+    async fn count_everywhere(&self, question: CountConnections) -> Counts {
         let mut sum = self.count_here(&question);
-        let call = wire::encode(COUNT_FORMAT, &question);
-        let mut others: Vec<_> = self.router.image().nodes().map(|it| it.node).collect();
-        others.retain(|node| *node != self.router.node() && self.peers.is_connected(*node));
-        let calls = Vec::from_iter(
-            others.into_iter().map(|it| self.ask_at(it, call.clone(), Effect::None, Some(CALL_TIMEOUT))),
-        );
-        for answer in join_all(calls).await.into_iter().flatten() {
-            let counts: Counts = wire::decode(COUNT_FORMAT, &answer).unwrap_or_default();
+        for counts in self.ask_each(&self.reached_nodes(), &question, CALL_TIMEOUT).await {
             sum.user_connections += counts.user_connections;
             sum.user_channels += counts.user_channels;
             sum.vhost_connections += counts.vhost_connections;
@@ -83,14 +90,7 @@ impl Service {
         sum
     }
 
-    pub(crate) fn answer_count(&self, call: &[u8]) -> crate::Result<Bytes> {
-        let invalid =
-            |error| ApiError::invalid(format!("cannot decode another node's question about connections: {error}"));
-        let question = wire::decode(COUNT_FORMAT, call).map_err(invalid)?;
-        Ok(wire::encode(COUNT_FORMAT, &self.count_here(&question)))
-    }
-
-    fn count_here(&self, Question { user, vhost }: &Question) -> Counts {
+    fn count_here(&self, CountConnections { user, vhost }: &CountConnections) -> Counts {
         let mut counts = Counts::default();
         for connection in locked(&self.messaging.connections.open).values() {
             counts.vhost_connections += u64::from(*connection.vhost == **vhost);

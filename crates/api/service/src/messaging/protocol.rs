@@ -13,7 +13,7 @@ use highwater_types::{
 
 use super::mailbox::Mailbox;
 use crate::ApiError;
-use crate::queues::Proto;
+use crate::relay::Proto;
 
 /// Names one attachment of a link on its node. A link gets another id with each attempt.
 pub(crate) type LinkId = u64;

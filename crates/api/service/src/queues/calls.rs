@@ -1,88 +1,48 @@
-//! The calls to the leader of a queue, and their encoding between nodes.
+//! The calls to the leader of a queue, their replies, and their encoding between nodes.
 //!
-//! Feature level 11 has the first seven calls, for the queue group `sqs` only. Level 14 has all, on the relay.
+//! Feature level 11 has the first seven calls, for the queue group `sqs` only. Level 14 has the first ten, on the relay.
+//! The replies were once one message, so their fields keep the numbers that they had there.
 
 mod answer;
+mod leader;
 mod older;
 mod repeats;
 mod send;
+mod table;
 
 use bytes::Bytes;
-use highwater_groups::queue::{AckToken, GroupId, Terms, WorkerId};
+use highwater_groups::queue::{AckToken, Terms, WorkerId};
 use highwater_proto::v1;
-use highwater_types::wire::{self, DecodeError, Raw, malformed};
-use highwater_types::{Offset, PartitionId, Timestamp, TopicId, codes, message, oneof};
+use highwater_types::{Offset, PartitionId, Timestamp, codes, message};
 
-pub(crate) use self::answer::answer_to_wire;
+pub(crate) use self::leader::{AtLeader, Leader, LeaderCall, Manner};
 pub(crate) use self::repeats::Repeats;
-use crate::streams::{StreamCall, StreamReply};
-use crate::{ApiError, Result};
+pub(crate) use self::table::register_calls;
+use crate::relay::Proto;
 
-const FORMAT: u8 = 1;
-
-/// A call with its queue and its worker. Level 11 names only the topic.
-#[derive(Debug)]
-struct Ask {
-    topic: TopicId,
-    call: Call,
-    partition: PartitionId,
-    names: Option<(GroupId, WorkerId)>,
-    /// Set for a worker without a stream: true if it uses no other partition.
-    poller: Option<bool>,
+/// Stores records in order, each unless its key was used in the last five minutes.
+#[derive(Clone, Debug)]
+pub(crate) struct Store {
+    pub(crate) records: Vec<(Bytes, Proto<v1::Record>)>,
+    /// True if they leave another queue afterwards.
+    pub(crate) is_move: bool,
+    /// Asks for the headers of the earlier records that make these duplicates. Needs feature level 17.
+    pub(crate) tells_originals: bool,
 }
 
-message! { Ask { topic = 1, call = 2, partition = 3, names = 4, poller = 5 } }
+message! { Store { records = 1, is_move = 2, tells_originals = 3 } }
 
 #[derive(Debug)]
-pub(crate) enum Call {
-    /// Stores records in order, each unless its key was used in the last five minutes.
-    Store {
-        records: Vec<(Bytes, Proto<v1::Record>)>,
-        /// True if they leave another queue afterwards.
-        is_move: bool,
-        /// Asks for the headers of the earlier records that make these duplicates. Needs feature level 17.
-        tells_originals: bool,
-    },
-    /// Leases the messages that are deliverable now.
-    Take(Take),
-    /// Returns the number of deliverable messages when there are some, but not before `awaited` has come from the bucket.
-    Wait {
-        wait_ms: u64,
-        awaited: Option<Offset>,
-    },
-    /// Acks messages even if their leases have ended.
-    Remove {
-        tokens: Vec<AckToken>,
-    },
-    /// Hides each message for so many milliseconds, even if its lease has ended. With 0 the attempt has failed.
-    SetLeases {
-        leases: Vec<(AckToken, u64)>,
-    },
-    Count,
-    Purge,
-    Settle {
-        outcomes: Vec<Proto<v1::Outcome>>,
-    },
-    /// Ends the leases of a worker that has disconnected.
-    Abandon {
-        tokens: Vec<AckToken>,
-    },
-    /// Has workers counted. With streams among them, the call lasts for as long as the node leads.
-    Attend(Attendance),
-    /// Needs feature level 18.
-    Stream(StreamCall),
+pub(crate) struct StoreReply {
+    pub(crate) offsets: Vec<u64>,
+    /// The originals of duplicates without their values, as far as the log still has them.
+    pub(crate) originals: Vec<Proto<v1::Record>>,
 }
 
-oneof! {
-    Call {
-        Store { records = 1, is_move = 2, tells_originals = 3 } = 1, Take(take) = 2,
-        Wait { wait_ms = 1, awaited = 2 } = 3, Remove { tokens = 1 } = 4,
-        SetLeases { leases = 1 } = 5, Count {} = 6, Purge {} = 7, Settle { outcomes = 1 } = 8, Abandon { tokens = 1 } = 9,
-        Attend(attendance) = 10, Stream(call) = 11,
-    }
-}
+message! { StoreReply { offsets = 1, originals = 13 } }
 
-#[derive(Debug)]
+/// Leases the messages that are deliverable now.
+#[derive(Clone, Debug)]
 pub(crate) struct Take {
     /// With 0, the call only asks for the messages of a request that is repeated.
     pub(super) max: usize,
@@ -99,51 +59,33 @@ pub(crate) struct Take {
 
 message! { Take { max = 1, lease_ms = 2, terms = 3, bytes_max = 4, is_first = 5, repeat_id = 6 } }
 
-/// The workers of a queue on one node.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Attendance {
-    pub(super) streams: u32,
-    pub(super) pinned_streams: u32,
-    /// Those without a stream that have called lately.
-    pub(super) pollers: Vec<WorkerId>,
-}
-
-message! { Attendance { streams = 1, pinned_streams = 2, pollers = 3 } }
-
-/// The answer to any call.
 #[derive(Debug, Default)]
-pub(crate) struct Reply {
-    pub(crate) offsets: Vec<u64>,
+pub(crate) struct TakeReply {
     pub(super) deliveries: Vec<Delivery>,
-    /// True if a `Take` got nothing because of a limit of messages in flight.
+    /// True if there are none because of a limit of messages in flight.
     pub(super) is_over_limit: bool,
-    pub(super) verdicts: Vec<Verdict>,
-    pub(crate) counts: Option<Counts>,
-    pub(super) settled: Vec<Proto<v1::Settled>>,
-    /// The number of messages that are known to be deliverable.
+    /// The number of further messages that are known to be deliverable.
     pub(super) ready: usize,
     /// True if the partition has nothing more for any worker.
     pub(super) is_drained: bool,
     /// True if it has nothing more for this worker at the moment.
     pub(super) is_held_back: bool,
-    /// The size of the deliveries, and that of a message which did not fit.
+    /// The size of the deliveries.
     pub(super) bytes: usize,
+    /// The size of a message that did not fit.
     pub(super) next_bytes: usize,
     /// The next message, if it has to come from the bucket first.
     pub(super) awaited: Option<Offset>,
-    /// The originals of duplicates without their values, as far as the log still has them.
-    pub(crate) originals: Vec<Proto<v1::Record>>,
-    pub(crate) stream: Option<Box<StreamReply>>,
 }
 
 message! {
-    Reply {
-        offsets = 1, deliveries = 2, is_over_limit = 3, verdicts = 4, counts = 5, settled = 6, ready = 7, is_drained = 8,
-        is_held_back = 9, bytes = 10, next_bytes = 11, awaited = 12, originals = 13, stream = 14,
+    TakeReply {
+        deliveries = 2, is_over_limit = 3, ready = 7, is_drained = 8, is_held_back = 9, bytes = 10, next_bytes = 11,
+        awaited = 12,
     }
 }
 
-impl Reply {
+impl TakeReply {
     /// Stands for the reply of a partition in an election. No leader sets both flags.
     pub(super) fn without_leader() -> Self {
         Self { is_drained: true, is_held_back: true, ..Self::default() }
@@ -153,6 +95,111 @@ impl Reply {
         self.is_drained && self.is_held_back
     }
 }
+
+/// Returns when there are deliverable messages, but not before `awaited` has come from the bucket.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    pub(super) wait_ms: u64,
+    pub(super) awaited: Option<Offset>,
+}
+
+message! { Wait { wait_ms = 1, awaited = 2 } }
+
+#[derive(Debug)]
+pub(crate) struct WaitReply {
+    /// The number of messages that are known to be deliverable.
+    pub(super) ready: usize,
+}
+
+message! { WaitReply { ready = 7 } }
+
+/// Acks messages even if their leases have ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Remove {
+    pub(super) tokens: Vec<AckToken>,
+}
+
+message! { Remove { tokens = 1 } }
+
+/// Hides each message for so many milliseconds, even if its lease has ended. With 0 the attempt has failed.
+#[derive(Clone, Debug)]
+pub(crate) struct SetLeases {
+    pub(super) leases: Vec<(AckToken, u64)>,
+}
+
+message! { SetLeases { leases = 1 } }
+
+/// One verdict for each token of a call.
+#[derive(Debug)]
+pub(crate) struct Verdicts {
+    pub(super) verdicts: Vec<Verdict>,
+}
+
+message! { Verdicts { verdicts = 4 } }
+
+#[derive(Clone, Debug)]
+pub(crate) struct Count {}
+
+message! { Count {} }
+
+#[derive(Debug)]
+pub(crate) struct CountReply {
+    pub(crate) counts: Counts,
+}
+
+message! { CountReply { counts = 5 } }
+
+/// Deletes all messages, including those in flight.
+#[derive(Clone, Debug)]
+pub(crate) struct Purge {}
+
+message! { Purge {} }
+
+#[derive(Debug)]
+pub(crate) struct Settle {
+    pub(super) outcomes: Vec<Proto<v1::Outcome>>,
+}
+
+message! { Settle { outcomes = 1 } }
+
+#[derive(Debug)]
+pub(crate) struct SettleReply {
+    pub(super) settled: Vec<Proto<v1::Settled>>,
+}
+
+message! { SettleReply { settled = 6 } }
+
+/// Ends the leases of a worker that has disconnected.
+#[derive(Debug)]
+pub(crate) struct Abandon {
+    pub(super) tokens: Vec<AckToken>,
+}
+
+message! { Abandon { tokens = 1 } }
+
+/// Has the workers of a queue on one node counted. With streams among them, the call lasts for as long as the node leads.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attend {
+    pub(super) streams: u32,
+    pub(super) pinned_streams: u32,
+    /// Those without a stream that have called lately.
+    pub(super) pollers: Vec<WorkerId>,
+}
+
+message! { Attend { streams = 1, pinned_streams = 2, pollers = 3 } }
+
+/// Asks whether the queue group has assignees or assigned messages. Needs feature level 25.
+#[derive(Debug)]
+pub(crate) struct FindAssignees {}
+
+message! { FindAssignees {} }
+
+#[derive(Debug)]
+pub(crate) struct FindAssigneesReply {
+    pub(super) has_assignees: bool,
+}
+
+message! { FindAssigneesReply { has_assignees = 1 } }
 
 /// A leased message.
 #[derive(Debug)]
@@ -196,22 +243,3 @@ pub struct Counts {
 }
 
 message! { Counts { visible = 1, in_flight = 2, delayed = 3 } }
-
-/// A message of `highwater.v1` as a field of a call.
-#[derive(Clone, Debug)]
-pub struct Proto<T>(pub T);
-
-impl<T: prost::Message + Default> wire::Value for Proto<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.0.encode_raw(out);
-    }
-
-    fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
-        T::decode(raw.bytes()?).map(Self).map_err(malformed)
-    }
-}
-
-fn decode<T: wire::Value>(bytes: &[u8]) -> Result<T> {
-    wire::decode(FORMAT, bytes)
-        .map_err(|error| ApiError::invalid(format!("cannot decode another node's message about a queue: {error}")))
-}

@@ -10,7 +10,9 @@ use highwater_routing::topology::{Queue, QueueKind};
 use highwater_types::queue::settings::ATTEMPTS_MAX;
 use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicId, TopicName, TopicPartition};
 
-use super::LocalQueue;
+use super::calls::FindAssignees;
+use super::local::NO_NAME;
+use super::{LocalQueue, Worker};
 use crate::sqs::SqsService;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
@@ -230,14 +232,16 @@ impl Service {
     /// Refuses to give a queue group to a new queue if its present clients could not go on with it.
     pub(crate) async fn check_takeover(&self, topic: &str, group: &str) -> Result<()> {
         // The controller refuses an unknown topic and an invalid name, with a reason that names the queue.
-        let (Some(_), Ok(id)) = (self.router.image().topic_named(topic).map(drop), GroupId::new(group)) else {
+        let Ok(id) = GroupId::new(group) else { return Ok(()) };
+        if self.router.image().topic_named(topic).is_none() {
             return Ok(());
-        };
+        }
         if self.declared(topic, group).is_some() || !self.is_at(FeatureLevel::SHARED_QUEUES) {
             return Ok(());
         }
         let node = self.as_node().into_entry_node();
-        if node.has_assignees(topic, &id).await? {
+        let replies = Worker::observer(&node, topic, group, NO_NAME, None)?.call_all(|| FindAssignees {}).await?;
+        if replies.iter().any(|reply| reply.has_assignees) {
             return Err(ApiError::invalid(format!(
                 "the group '{group}' of topic '{topic}' has consumers that read it as a stream; choose another name"
             )));

@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout_at};
 pub(super) use self::line::Skipped;
 use self::line::{Line, Place};
 use super::Worker;
-use super::calls::{Attendance, Call, Reply};
+use super::calls::{Attend, TakeReply, Wait};
 use crate::forward::is_elsewhere;
 use crate::{ApiError, Budget, Result, locked};
 
@@ -50,7 +50,7 @@ struct Watch {
 struct Workers {
     seats: usize,
     was_used: bool,
-    attendance: Attendance,
+    attendance: Attend,
     announced: BTreeSet<WorkerId>,
 }
 
@@ -140,8 +140,12 @@ impl Seat {
     }
 
     /// Takes what a call has learnt about a partition.
-    pub(super) fn report(&self, partition: u32, reply: &Reply) {
+    pub(super) fn report(&self, partition: u32, reply: &TakeReply) {
         locked(&self.watch.line).report(partition, reply);
+    }
+
+    pub(super) fn report_ready(&self, partition: u32, ready: usize) {
+        locked(&self.watch.line).report_ready(partition, ready);
     }
 }
 
@@ -179,13 +183,13 @@ impl Watch {
     async fn follow(&self, watcher: &Worker, partition: u32) {
         loop {
             let awaited = poll_fn(|context| locked(&self.line).poll_drained(context, partition)).await;
-            let ready = match watcher.call(partition, Call::Wait { wait_ms: u64::MAX, awaited }).await {
+            let ready = match watcher.call(partition, Wait { wait_ms: u64::MAX, awaited }).await {
                 Ok(reply) => reply.ready,
                 Err(error) if is_elsewhere(&error) => 0,
                 // Each worker has to meet this error itself.
                 Err(_) => usize::MAX,
             };
-            locked(&self.line).report(partition, &Reply { ready, ..Reply::default() });
+            locked(&self.line).report_ready(partition, ready);
             if ready == 0 || ready == usize::MAX {
                 sleep(PAUSE).await;
             }
@@ -193,9 +197,9 @@ impl Watch {
     }
 
     async fn announce(&self, watcher: &Worker) {
-        let attend = async |partition, mut attendance: Attendance| {
+        let attend = async |partition, mut attendance: Attend| {
             while attendance.streams > 0 || !attendance.pollers.is_empty() {
-                let _ended = watcher.call(partition, Call::Attend(attendance.clone())).await;
+                let _ended = watcher.call(partition, attendance.clone()).await;
                 attendance.pollers = Vec::new();
                 sleep(PAUSE).await;
             }
@@ -203,7 +207,7 @@ impl Watch {
         loop {
             let attendance = {
                 let now = &mut locked(&self.workers).attendance;
-                Attendance { pollers: std::mem::take(&mut now.pollers), ..*now }
+                Attend { pollers: std::mem::take(&mut now.pollers), ..*now }
             };
             let mut changed = std::pin::pin!(async {
                 tokio::join!(self.changed.notified(), sleep(PAUSE));

@@ -17,12 +17,13 @@ use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{FeatureLevel, PartitionId, QuotaKind, TopicName};
 
-use super::calls::{Call, Delivery, Proto, Reply, Take, Verdict};
+use super::calls::{Delivery, LeaderCall, Remove, SetLeases, Settle, Take, TakeReply, Verdict, Verdicts};
 use super::limits::ANSWER_BYTES;
 use super::local::NO_NAME;
 use super::outcomes::{partition_of, refused};
 use super::token;
 use crate::forward::is_elsewhere;
+use crate::relay::Proto;
 use crate::traces::Delivered;
 use crate::{Result, Service};
 
@@ -137,6 +138,10 @@ impl Worker {
         Ok(Self { name: WorkerId::new(name)?, terms: Terms { settles_by_offset: true, ..terms }, ..self })
     }
 
+    pub(crate) fn topic(&self) -> &Topic {
+        &self.topic
+    }
+
     /// Returns the messages that are deliverable now, or the first ones that become so.
     pub fn receive(&self, max: usize, wait: Duration) -> BoxFuture<'_, Result<Deliveries>> {
         Box::pin(async move {
@@ -169,7 +174,7 @@ impl Worker {
     }
 
     async fn settle_in(&self, partition: u32, outcomes: Vec<Proto<v1::Outcome>>, results: Vec<&mut v1::Settled>) {
-        match self.call(partition, Call::Settle { outcomes }).await {
+        match self.call(partition, Settle { outcomes }).await {
             Ok(reply) => results.into_iter().zip(reply.settled).for_each(|(result, settled)| *result = settled.0),
             Err(error) => results.into_iter().for_each(|result| *result = refused(&error)),
         }
@@ -178,7 +183,7 @@ impl Worker {
     /// Acks messages, even if their leases have ended.
     pub async fn remove(&self, tokens: Vec<(PartitionId, AckToken)>) -> Result<Vec<Verdict>> {
         let count = tokens.len();
-        let removal = self.call_by_partition(tokens, |tokens| Call::Remove { tokens });
+        let removal = self.call_by_partition(tokens, |tokens| Remove { tokens });
         if is_planted(Bug::UnansweredRemovalConfirmed) {
             return Ok(tokio::time::timeout(Duration::from_millis(100), removal)
                 .await
@@ -189,14 +194,14 @@ impl Worker {
 
     /// Sets the rest of leases, in milliseconds. With 0 the attempt has failed.
     pub async fn set_leases(&self, leases: Vec<(PartitionId, (AckToken, u64))>) -> Result<Vec<Verdict>> {
-        self.call_by_partition(leases, |leases| Call::SetLeases { leases }).await
+        self.call_by_partition(leases, |leases| SetLeases { leases }).await
     }
 
     /// Makes one call to each partition with its entries, and returns the verdicts in the order of the entries.
-    async fn call_by_partition<T>(
+    async fn call_by_partition<T, C: LeaderCall<Reply = Verdicts>>(
         &self,
         entries: Vec<(PartitionId, T)>,
-        call: fn(Vec<T>) -> Call,
+        call: fn(Vec<T>) -> C,
     ) -> Result<Vec<Verdict>> {
         let mut verdicts = vec![Verdict::Unknown; entries.len()];
         let mut parts = BTreeMap::<u32, (Vec<_>, Vec<_>)>::new();
@@ -231,7 +236,7 @@ impl Worker {
         partition: u32,
         max: usize,
         free_bytes: usize,
-    ) -> Result<(Reply, Option<BytePermit>)> {
+    ) -> Result<(TakeReply, Option<BytePermit>)> {
         let (memory, is_first) = (self.service.reader_memory(), free_bytes >= ANSWER_BYTES);
         // The size is not known yet, so each call takes a part of what is free, and most of all from the upper half.
         let (available, half) = (memory.budget().available(), memory.budget().total() / 2);
@@ -244,8 +249,8 @@ impl Worker {
             let is_known = |_: &String| self.service.is_at(FeatureLevel::SEVENTEEN);
             let take =
                 Take { max, lease_ms, terms, bytes_max, is_first, repeat_id: self.repeat_id.clone().filter(is_known) };
-            let reply = match self.call(partition, Call::Take(take)).await {
-                Err(error) if is_elsewhere(&error) => Reply::without_leader(),
+            let reply = match self.call(partition, take).await {
+                Err(error) if is_elsewhere(&error) => TakeReply::without_leader(),
                 reply => reply?,
             };
             if reply.deliveries.is_empty()

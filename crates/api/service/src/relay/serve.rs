@@ -15,7 +15,6 @@ use super::originals::Originals;
 use super::pieces::{Reader, Writer};
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{Inbound, LinkId, Notice, Request, Sink};
-use crate::queues::answer_to_wire;
 use crate::{Answer, ApiError, Requests, Result, Service};
 
 /// How long links outlive their stream. If only a connection has broken, their channels attach again meanwhile, and neither
@@ -92,15 +91,9 @@ impl Service {
         }
     }
 
-    async fn answer_node(&self, call: Bytes) -> Result<Bytes> {
-        if call.first() == Some(&crate::messaging::limits::COUNT_FORMAT) {
-            return self.answer_count(&call);
-        }
-        if crate::broadcast::is_call(&call) {
-            self.answer_broadcast(&call).await
-        } else {
-            answer_to_wire(self, call).await
-        }
+    /// Answers the encoded call of another node.
+    pub(crate) async fn answer_node(&self, call: Bytes) -> Result<Bytes> {
+        self.handlers.answer(self, &call).await
     }
 
     fn pass_to_host(

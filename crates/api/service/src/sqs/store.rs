@@ -14,7 +14,7 @@ use ring::digest::{SHA256, digest};
 use super::{SqsService, record};
 use crate::messaging::protocol::Stored;
 use crate::produce::plain::{batch_of, bytes_at_most};
-use crate::queues::{Call, Proto};
+use crate::queues::{Proto, Store};
 use crate::{Budget, Publish, Published, Result, Service};
 
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl Service {
         let mut calls = Vec::new();
         let mut waiting = Vec::new();
         for (partition, (records, outcomes)) in parts {
-            calls.push(worker.call(partition.get(), Call::Store { records, is_move, tells_originals }));
+            calls.push(worker.call(partition.get(), Store { records, is_move, tells_originals }));
             waiting.push((partition, outcomes));
         }
         for (reply, (partition, outcomes)) in join_all(calls).await.into_iter().zip(waiting) {

@@ -20,9 +20,10 @@ use highwater_types::{PartitionId, Timestamp, TopicId, TopicPartition};
 use tokio::sync::{mpsc, oneshot};
 
 use self::batches::Slot;
-use super::calls::{Added, Additions, LastId, Refused, Trim};
+use super::calls::Additions;
 use super::leader::Log;
 use super::turns::Turns;
+use super::{Added, LastId, Refused, Trim};
 use crate::local_replica::LocalReplica;
 use crate::{ApiError, Result, Service, locked};
 

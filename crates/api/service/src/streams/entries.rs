@@ -10,11 +10,11 @@ use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
 
-use super::calls::{Added, Additions, Entry, LastId, NewEntry, References, Refused, Removal, Span, Summary, Trim};
-use super::{Kind, Stream, StreamCall, StreamReply};
+use super::calls::{self, Add, Additions, DeleteEntries, Length, Page, ReadPage, ReadReply, WaitForEntry};
+use super::{Added, Entry, Kind, LastId, NewEntry, References, Refused, Removal, Span, Stream, Summary, Trim};
 use crate::answer_places::Places;
 use crate::produce::plain::bytes_at_most;
-use crate::queues::Proto;
+use crate::relay::Proto;
 use crate::traces::{Delivered, Publishing};
 use crate::{ApiError, Budget, Result};
 
@@ -49,7 +49,8 @@ impl Stream {
         creates: bool,
     ) -> BoxFuture<'_, Result<Option<Vec<Result<Added>>>>> {
         Box::pin(async move {
-            let (service, count) = (&self.service, entries.len());
+            let service = &self.service;
+            let count = entries.len();
             service.check("add_entries", &self.access(Write))?;
             if trim.is_some() {
                 service.check("trim_stream", &self.access(Delete))?;
@@ -63,7 +64,7 @@ impl Stream {
             let _permit = budget.acquire((bytes + count * ENTRY_BYTES).min(budget.total())).await?;
             let mut span = self.span_of(&entries);
             let additions = Arc::new(Additions { entries, trim });
-            let add = || self.call(Kind::Entries, None, StreamCall::Add(Arc::clone(&additions)));
+            let add = || self.call(None, Add { additions: Arc::clone(&additions) });
             let reply = if creates { self.creating(Kind::Entries, add).await.map(Some) } else { add().await };
             let Some(reply) = reply.inspect_err(|error| span.refused(error))? else { return Ok(None) };
             let mut results: Vec<_> = reply.added.into_iter().map(Ok).collect();
@@ -92,10 +93,11 @@ impl Stream {
             let mut found = Entries::default();
             loop {
                 self.service.check_consumer_quota()?;
-                let call = pin!(self.ask("read_stream", Read, Kind::Entries, StreamCall::Read(span)));
-                let (Some(page), place) = self.fetch_page(&found, call).await? else { return Ok(None) };
+                let call = pin!(self.ask("read_stream", Read, ReadPage { span }));
+                let (reply, place) = self.fetch_page(&found, call).await?;
+                let Some(ReadReply { page, has_more }) = reply else { return Ok(None) };
                 span.max = span.max.saturating_sub(page.records.len());
-                let has_more = page.has_more && span.max > 0;
+                let has_more = has_more && span.max > 0;
                 self.deliver(None, page, place, &mut found).await?;
                 let last = found.entries.last().map(|entry| entry.id).filter(|_| has_more);
                 match last.and_then(|id| if span.is_reversed { id.previous() } else { id.next() }) {
@@ -111,10 +113,11 @@ impl Stream {
     pub fn read(&self, first: RecordId, limits: Limits) -> BoxFuture<'_, Result<Entries>> {
         Box::pin(async move {
             self.service.check_consumer_quota()?;
-            let call = StreamCall::Read(Span::from(first, limits.count));
-            let call = pin!(self.ask("read_stream", Read, Kind::Entries, call));
+            let call = ReadPage { span: Span::from(first, limits.count) };
+            let call = pin!(self.ask("read_stream", Read, call));
             let mut found = Entries::default();
-            let (Some(mut page), place) = self.fetch_page(&found, call).await? else { return Ok(found) };
+            let (reply, place) = self.fetch_page(&found, call).await?;
+            let Some(ReadReply { mut page, .. }) = reply else { return Ok(found) };
             let mut bytes = 0;
             let fitting = page.records.iter().take_while(|record| {
                 bytes += bytes_at_most(&record.0);
@@ -142,15 +145,15 @@ impl Stream {
     pub(super) async fn deliver(
         &self,
         group: Option<&str>,
-        reply: StreamReply,
+        Page { records, ids }: Page,
         place: Option<BytePermit>,
         to: &mut Entries,
     ) -> Result<()> {
-        let StreamReply { records, ids, .. } = reply;
         if records.is_empty() {
             return Ok(());
         }
-        let (service, memory) = (&self.service, self.service.reader_memory());
+        let service = &self.service;
+        let memory = service.reader_memory();
         let bytes: usize = records.iter().map(|record| bytes_at_most(&record.0)).sum();
         let needed = bytes + records.len() * ENTRY_BYTES;
         match to.permit.as_mut().map(|permit| memory.budget().try_grow(permit, needed)) {
@@ -177,7 +180,7 @@ impl Stream {
     /// Returns when there may be an entry from an id on, also if the stream does not exist yet. Cancel-safe.
     pub fn wait(&self, first: RecordId) -> BoxFuture<'_, Result<()>> {
         let wait = async move {
-            if self.ask("read_stream", Read, Kind::Entries, StreamCall::Wait { first }).await?.is_none() {
+            if self.ask("read_stream", Read, WaitForEntry { first }).await?.is_none() {
                 tokio::select! {
                     () = self.service.router.until(|_| !matches!(self.find_entries(), Ok(None))) => {}
                     () = self.service.shutdown.requested() => return Err(ApiError::new(ErrorCode::ShuttingDown, "the node is stopping")),
@@ -189,19 +192,20 @@ impl Stream {
     }
 
     pub fn length(&self) -> BoxFuture<'_, Result<u64>> {
-        let call = self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Length {});
+        let call = self.ask("describe_stream", Describe, Length {});
         Box::pin(async move { Ok(call.await?.map_or(0, |reply| reply.count)) })
     }
 
     /// Returns the counts, and with `has_ends` the first entry and the last.
     pub fn describe(&self, has_ends: bool) -> BoxFuture<'_, Result<Option<(Summary, Entries)>>> {
         Box::pin(async move {
-            let (operation, mut ends) = (if has_ends { Read } else { Describe }, Entries::default());
-            let call = self.ask("describe_stream", operation, Kind::Entries, StreamCall::Describe { has_ends });
+            let operation = if has_ends { Read } else { Describe };
+            let mut ends = Entries::default();
+            let call = self.ask("describe_stream", operation, calls::Describe { has_ends });
             let (reply, place) = if has_ends { self.fetch_page(&ends, pin!(call)).await? } else { (call.await?, None) };
             let Some(reply) = reply else { return Ok(None) };
-            let summary = reply.summary.unwrap_or_default();
-            self.deliver(None, reply, place, &mut ends).await.map(|()| Some((summary, ends)))
+            self.deliver(None, reply.ends, place, &mut ends).await?;
+            Ok(Some((reply.summary, ends)))
         })
     }
 
@@ -226,8 +230,9 @@ impl Stream {
 
     /// Deletes entries for every reader, and returns an outcome for each.
     pub fn delete_entries(&self, ids: Vec<RecordId>, references: References) -> BoxFuture<'_, Result<Vec<Removal>>> {
-        let (count, call) = (ids.len(), StreamCall::Delete { ids, references, acks: false });
-        let call = self.ask("delete_entries", Delete, Kind::Entries, call);
+        let count = ids.len();
+        let call = DeleteEntries { ids, references, acks: false };
+        let call = self.ask("delete_entries", Delete, call);
         Box::pin(async move { Ok(call.await?.map_or_else(|| vec![Removal::Missing; count], |reply| reply.removals)) })
     }
 
@@ -235,7 +240,7 @@ impl Stream {
     pub fn trim(&self, trim: Trim) -> BoxFuture<'_, Result<u64>> {
         Box::pin(async move {
             let grant = self.service.authorize("trim_stream", &[self.access(Delete)], &String::new)?;
-            Ok(grant.end(self.call(Kind::Entries, None, StreamCall::Trim(trim)).await)?.map_or(0, |reply| reply.count))
+            Ok(grant.end(self.call(None, trim).await)?.map_or(0, |reply| reply.count))
         })
     }
 
@@ -243,7 +248,7 @@ impl Stream {
     pub fn set_last(&self, last: LastId) -> BoxFuture<'_, Result<Option<Result<(), Refused>>>> {
         Box::pin(async move {
             let grant = self.service.authorize("set_last_id", &[self.access(AlterConfigs)], &|| last.id.to_string())?;
-            let reply = grant.end(self.call(Kind::Entries, None, StreamCall::SetLast(last)).await)?;
+            let reply = grant.end(self.call(None, last).await)?;
             Ok(reply.map(|reply| reply.refused.map_or(Ok(()), Err)))
         })
     }

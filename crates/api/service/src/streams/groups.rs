@@ -10,8 +10,11 @@ use highwater_runtime::step_aside;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read};
 use highwater_types::{ErrorCode, Operation, RecordId};
 
-use super::calls::{GroupState, References, Removal, Span, Take};
-use super::{Assigned, Assignee, Entries, Kind, Limits, Stream, StreamCall, StreamReply, Transfer};
+use super::calls::{
+    Ack, Claim, CreateConsumer, DeleteConsumer, DeleteEntries, DeleteGroup, Fetch, ListGroups, ListPending, PlaceGroup,
+    StreamCall, Take, WaitForMessage,
+};
+use super::{Assigned, Assignee, Entries, GroupState, Kind, Limits, References, Removal, Span, Stream, Transfer};
 use crate::answer_places::Places;
 use crate::{ApiError, Result};
 
@@ -64,7 +67,7 @@ impl Stream {
     /// Returns the queue groups that the client may see.
     pub fn groups(&self) -> BoxFuture<'_, Result<Option<Vec<GroupState>>>> {
         Box::pin(async move {
-            let reply = self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Groups {}).await?;
+            let reply = self.ask("describe_stream", Describe, ListGroups {}).await?;
             Ok(reply.map(|it| it.groups.into_iter().filter(|it| self.service.sees_group(it.name.as_str())).collect()))
         })
     }
@@ -75,11 +78,11 @@ impl Group {
         [Access::group(of_group, self.name.as_str()), self.stream.access(of_topic)]
     }
 
-    async fn try_call(&self, call: StreamCall) -> Result<Option<StreamReply>> {
-        self.stream.call(Kind::Entries, Some((self.name.clone(), self.worker.clone())), call).await
+    async fn try_call<C: StreamCall>(&self, call: C) -> Result<Option<C::Reply>> {
+        self.stream.call(Some((self.name.clone(), self.worker.clone())), call).await
     }
 
-    async fn call(&self, call: StreamCall) -> Result<StreamReply> {
+    async fn call<C: StreamCall>(&self, call: C) -> Result<C::Reply> {
         let missing = || ApiError::new(ErrorCode::UnknownTopic, format!("there is no stream '{}'", self.stream.name));
         self.try_call(call).await?.ok_or_else(missing)
     }
@@ -90,24 +93,24 @@ impl Group {
     }
 
     /// Makes a call that needs it.
-    async fn ask(&self, action: &'static str, operation: Operation, call: StreamCall) -> Result<StreamReply> {
+    async fn ask<C: StreamCall>(&self, action: &'static str, operation: Operation, call: C) -> Result<C::Reply> {
         self.hold_access(action, operation)?;
         self.call(call).await
     }
 
     /// Does the same for a list of assigned messages, which can be long, and returns its place.
-    async fn ask_for_list(
+    async fn ask_for_list<C: StreamCall>(
         &self,
         action: &'static str,
         operation: Operation,
-        call: StreamCall,
-    ) -> Result<(StreamReply, Option<BytePermit>)> {
+        call: C,
+    ) -> Result<(C::Reply, Option<BytePermit>)> {
         let call = pin!(self.ask(action, operation, call));
         self.stream.service.once_with_answer_place(Places::Assignments, call).await
     }
 
     /// Makes a call that the audit records.
-    async fn change(&self, action: &'static str, needs: [Access<'_>; 2], call: StreamCall) -> Result<StreamReply> {
+    async fn change<C: StreamCall>(&self, action: &'static str, needs: [Access<'_>; 2], call: C) -> Result<C::Reply> {
         let about = || format!("topic:{}", self.stream.topic);
         self.stream.service.authorize(action, &needs, &about)?.end(self.call(call).await)
     }
@@ -118,20 +121,18 @@ impl Group {
             let service = &self.stream.service;
             self.needs(Read, Read).iter().try_for_each(|access| service.check("set_queue", access))?;
             let creator = service.with_creator(QueueConfig::default()).creator;
-            let call =
-                || StreamCall::Place { after: at.after, messages_before: at.entries_read, creates: true, creator };
+            let call = || PlaceGroup { after: at.after, messages_before: at.entries_read, creates: true, creator };
             let reply = match creates_stream {
                 true => self.stream.creating(Kind::Entries, || self.try_call(call())).await?,
                 false => self.call(call()).await?,
             };
-            Ok(reply.count > 0)
+            Ok(reply.is_done)
         })
     }
 
     /// Moves the group. Messages behind that place are delivered again, and those before it not at all.
     pub fn seek(&self, at: Placement) -> BoxFuture<'_, Result<()>> {
-        let call =
-            StreamCall::Place { after: at.after, messages_before: at.entries_read, creates: false, creator: None };
+        let call = PlaceGroup { after: at.after, messages_before: at.entries_read, creates: false, creator: None };
         Box::pin(async move { self.change("seek_queue", self.needs(AlterConfigs, Read), call).await.map(drop) })
     }
 
@@ -140,17 +141,18 @@ impl Group {
             let needs = self.needs(Delete, Describe);
             needs.iter().try_for_each(|access| self.stream.service.check("delete_queue", access))?;
             self.stream.service.check_no_webhook(self.stream.topic.as_str(), self.name.as_str())?;
-            self.change("delete_queue", needs, StreamCall::DeleteGroup {}).await.map(drop)
+            self.change("delete_queue", needs, DeleteGroup {}).await
         })
     }
 
     /// Returns the messages that are deliverable now. They are assigned to the worker, or without `assigns` acked.
     pub fn take(&self, limits: Limits, assigns: bool) -> BoxFuture<'_, Result<Entries>> {
         Box::pin(async move {
-            let (service, mut taken) = (&self.stream.service, Entries::default());
+            let service = &self.stream.service;
+            let mut taken = Entries::default();
             service.check_consumer_quota()?;
             let take = Take { max: limits.count.min(limits::ACQUIRE_MAX), bytes_max: limits.bytes, assigns };
-            let call = pin!(self.ask("receive", Read, StreamCall::Take(take)));
+            let call = pin!(self.ask("receive", Read, take));
             let (reply, place) = self.stream.fetch_page(&taken, call).await?;
             if let Ok(Some((topic, _))) = self.stream.find_entries() {
                 service.note_poll(topic.id, self.name.as_str(), self.worker.as_str());
@@ -161,26 +163,26 @@ impl Group {
 
     /// Returns when there may be a message. Cancel-safe.
     pub fn wait(&self) -> BoxFuture<'_, Result<()>> {
-        let wait = async { self.ask("receive", Read, StreamCall::WaitForMessage {}).await.map(drop) };
+        let wait = self.ask("receive", Read, WaitForMessage {});
         Box::pin(self.stream.service.while_allowed(self.stream.while_readable(wait)))
     }
 
     /// Acks messages, whoever has them. Returns for each whether it was delivered and not acked before.
     pub fn ack(&self, ids: Vec<RecordId>) -> BoxFuture<'_, Result<Vec<bool>>> {
-        Box::pin(async move { Ok(self.ask("settle", Read, StreamCall::Ack { ids }).await?.results) })
+        Box::pin(async move { Ok(self.ask("settle", Read, Ack { ids }).await?.flags) })
     }
 
     /// Does the same, and then deletes the entries of those.
     pub fn ack_and_delete(&self, ids: Vec<RecordId>, references: References) -> BoxFuture<'_, Result<Vec<Removal>>> {
         Box::pin(async move {
             self.stream.service.check("delete_entries", &self.stream.access(Delete))?;
-            Ok(self.ask("settle", Read, StreamCall::Delete { ids, references, acks: true }).await?.removals)
+            Ok(self.ask("settle", Read, DeleteEntries { ids, references, acks: true }).await?.removals)
         })
     }
 
     /// Passes messages to the worker, or with `is_release` to nobody. Returns them as they were, and where a search has
     /// stopped. With `is_forced`, the entries that are named need not be assigned.
-    pub fn transfer(
+    pub fn claim(
         &self,
         transfer: Transfer,
         is_release: bool,
@@ -194,9 +196,8 @@ impl Group {
                 )));
             }
             let transfer = Transfer { to: (!is_release).then(|| self.worker.clone()), ..transfer };
-            let (reply, _place) =
-                self.ask_for_list("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
-            Ok((reply.assigned, reply.next))
+            let (reply, _place) = self.ask_for_list("receive", Read, Claim { transfer, is_forced }).await?;
+            Ok((reply.claimed, reply.next))
         })
     }
 
@@ -207,10 +208,10 @@ impl Group {
             let mut offsets: Vec<_> = messages.iter().filter(|it| !it.is_gone).map(|it| it.offset).collect();
             let mut found = Entries::default();
             while !offsets.is_empty() {
-                let call = pin!(self.ask("receive", Read, StreamCall::Fetch { offsets: offsets.clone() }));
-                let (page, place) = self.stream.fetch_page(&found, call).await?;
-                offsets.drain(..usize::try_from(page.count).unwrap_or(usize::MAX).clamp(1, offsets.len()));
-                self.stream.deliver(Some(self.name.as_str()), page, place, &mut found).await?;
+                let call = pin!(self.ask("receive", Read, Fetch { offsets: offsets.clone() }));
+                let (reply, place) = self.stream.fetch_page(&found, call).await?;
+                offsets.drain(..reply.covered.clamp(1, offsets.len()));
+                self.stream.deliver(Some(self.name.as_str()), reply.page, place, &mut found).await?;
             }
             Ok(found)
         })
@@ -235,25 +236,23 @@ impl Group {
         has_assignees: bool,
     ) -> Result<Pending> {
         let span = Span { max: span.max.min(PENDING_MAX + 1), ..span };
-        let call = StreamCall::Pending { span, assignee, idle_ms_min, has_assignees };
-        let (mut reply, place) = self.ask_for_list("describe_queue", Describe, call).await?;
+        let call = ListPending { span, assignee, idle_ms_min, has_assignees };
+        let (reply, place) = self.ask_for_list("describe_queue", Describe, call).await?;
         if reply.assigned.len() > PENDING_MAX {
             return Err(ApiError::invalid(format!(
                 "an answer has at most {PENDING_MAX} pending entries; ask for fewer"
             )));
         }
-        let state =
-            reply.groups.pop().ok_or_else(|| ApiError::new(ErrorCode::Internal, "the leader has named no group"))?;
-        Ok(Pending { state, assignees: reply.assignees, messages: reply.assigned, _place: place })
+        Ok(Pending { state: reply.state, assignees: reply.assignees, messages: reply.assigned, _place: place })
     }
 
     /// Makes the worker an assignee without messages. Returns false if it is one already.
-    pub fn add_assignee(&self) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.ask("receive", Read, StreamCall::AddAssignee {}).await?.count > 0) })
+    pub fn create_consumer(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.ask("receive", Read, CreateConsumer {}).await?.is_done) })
     }
 
     /// Forgets the worker, acks its messages, and returns their number.
-    pub fn dismiss(&self) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(async move { Ok(self.ask("settle", Read, StreamCall::Dismiss {}).await?.count) })
+    pub fn delete_consumer(&self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { Ok(self.ask("settle", Read, DeleteConsumer {}).await?.count) })
     }
 }

@@ -10,8 +10,8 @@ use highwater_proto::v1;
 use highwater_types::Operation::{Create, Delete, Describe};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicId, limits};
 
-use super::calls::{Condition, ValueCall};
-use super::{Kind, Stream, StreamCall, StreamReply, name_of, no_stream, topic_of};
+use super::calls::{Expire, Length, LogSize, StreamCall, ValueSize};
+use super::{Condition, Kind, Stream, name_of, no_stream, topic_of};
 use crate::topics::partitions_of;
 use crate::{ApiError, Result, Service};
 
@@ -128,11 +128,11 @@ impl Stream {
 
     /// Returns whether the name has entries that can be read. A topic with several partitions has none under its own name.
     pub fn exists(&self) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.ask_if_stream(StreamCall::Length {}).await?.is_some()) })
+        Box::pin(async move { Ok(self.ask_if_stream(Length {}).await?.is_some()) })
     }
 
-    async fn ask_if_stream(&self, call: StreamCall) -> Result<Option<StreamReply>> {
-        match self.ask("describe_stream", Describe, Kind::Entries, call).await {
+    async fn ask_if_stream<C: StreamCall>(&self, call: C) -> Result<Option<C::Reply>> {
+        match self.ask("describe_stream", Describe, call).await {
             Err(error) if error.code == ErrorCode::TopicExists => Ok(None),
             reply => reply,
         }
@@ -164,15 +164,15 @@ impl Stream {
 
     /// Sets or removes the time at which the stream is deleted. Returns whether it exists and the conditions held.
     pub fn expire(&self, at: Option<Timestamp>, conditions: Vec<Condition>) -> BoxFuture<'_, Result<bool>> {
-        let call = self.ask("expire_stream", Delete, Kind::Entries, StreamCall::Expire { at, conditions });
-        Box::pin(async move { Ok(call.await?.is_some_and(|reply| reply.count > 0)) })
+        let call = self.ask("expire_stream", Delete, Expire { at, conditions });
+        Box::pin(async move { Ok(call.await?.is_some_and(|reply| reply.is_done)) })
     }
 
     /// Returns the bytes that the name takes in one replica: its stream on disk, and its lock and sorted set in memory.
     pub fn size(&self) -> BoxFuture<'_, Result<Option<u64>>> {
         Box::pin(async move {
-            let of_entries = self.ask_if_stream(StreamCall::Size {}).await?.map(|reply| reply.count);
-            let of_values = self.ask_values("describe_stream", Describe, ValueCall::Size {}).await?.count;
+            let of_entries = self.ask_if_stream(LogSize {}).await?.map(|reply| reply.count);
+            let of_values = self.ask_values("describe_stream", Describe, ValueSize {}).await?.count;
             if of_entries.is_none() && of_values == 0 {
                 return Ok(None);
             }

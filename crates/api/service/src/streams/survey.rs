@@ -9,8 +9,8 @@ use futures_util::future::{BoxFuture, join_all};
 use highwater_types::Operation::Read;
 use highwater_types::{FeatureLevel, NodeId, PartitionId, RecordId, TopicPartition};
 
-use super::calls::{Interest, Watch};
-use super::{Group, Kind, Stream, StreamCall};
+use super::calls::{FindIdle, Interest, WaitForAny, Watch};
+use super::{Group, Stream};
 use crate::queues::Declared;
 use crate::{Result, Service};
 
@@ -119,23 +119,23 @@ fn watches(members: &[Member<'_>]) -> Vec<Watch> {
 /// Asks the leader of the first stream about all of them.
 async fn keep_idle(mut members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     let Some(&Member { stream: first, .. }) = members.first() else { return members };
-    let call = StreamCall::Survey { watches: watches(&members) };
-    let Ok(Some(reply)) = first.call(Kind::Entries, None, call).await else { return Vec::new() };
-    let mut results = reply.results.into_iter();
+    let call = FindIdle { watches: watches(&members) };
+    let Ok(Some(reply)) = first.call(None, call).await else { return Vec::new() };
+    let mut results = reply.flags.into_iter();
     members.retain(|_| results.next() == Some(true));
     members
 }
 
 async fn wait_for_any(members: &[Member<'_>]) -> Result<()> {
     let Some(&Member { stream: first, .. }) = members.first() else { return std::future::pending().await };
-    let call = StreamCall::WaitForAny { watches: watches(members) };
+    let call = WaitForAny { watches: watches(members) };
     // A topic that is read under its name may get a second partition, which the next read reports.
     let other_topics: Vec<_> = members.iter().map(|it| it.stream).filter(|it| it.is_other_topic()).collect();
     let is_refused = |_: &_| other_topics.iter().any(|stream| stream.find_entries().is_err());
     let wait = async {
         tokio::select! {
             biased;
-            reply = first.call(Kind::Entries, None, call) => reply.map(drop),
+            reply = first.call(None, call) => reply.map(drop),
             () = first.service.router.until(is_refused) => Ok(()),
         }
     };

@@ -7,8 +7,11 @@ use futures_util::future::BoxFuture;
 use highwater_types::Operation::{Describe, Read, Write};
 use highwater_types::{Operation, QuotaKind};
 
-use super::calls::{Lock, MemberRange, ValueCall, ValueKind};
-use super::{Kind, Stream, StreamCall, StreamReply};
+use super::calls::{
+    CountMembers, ExtendLock, FindKind, FindMember, InsertMembers, Members, PopLowest, ReadLock, ReadLockReply,
+    ReleaseLock, RemoveMembers, StreamCall, TakeLock,
+};
+use super::{Kind, Lock, MemberRange, Stream, ValueKind};
 use crate::answer_places::Places;
 use crate::{ApiError, Result};
 
@@ -30,17 +33,18 @@ fn check_size(bytes: usize) -> Result<()> {
 
 impl Stream {
     pub fn value_kind(&self) -> BoxFuture<'_, Result<Option<ValueKind>>> {
-        Box::pin(async move { Ok(self.ask_values("describe_stream", Describe, ValueCall::Kind {}).await?.kind) })
+        Box::pin(async move { Ok(self.ask_values("describe_stream", Describe, FindKind {}).await?.kind) })
     }
 
     /// Takes the lock for so many milliseconds, or until it is released. Returns false if somebody has it.
     pub fn lock(&self, token: Bytes, ms: Option<u64>) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.store("lock", token.len(), ValueCall::Lock { token, ms }).await? > 0) })
+        Box::pin(async move { Ok(self.store("lock", token.len(), TakeLock { token, ms }).await?.is_done) })
     }
 
     /// Returns the lock, unless it is free.
     pub fn held_lock(&self) -> BoxFuture<'_, Result<Option<Lock>>> {
-        Box::pin(async move { Ok(self.read_values("read_lock", ValueCall::DescribeLock {}).await?.lock) })
+        let bytes_of = |reply: &ReadLockReply| reply.lock.as_ref().map_or(0, |lock| lock.token.len());
+        Box::pin(async move { Ok(self.read_values("read_lock", ReadLock {}, bytes_of).await?.lock) })
     }
 
     /// Keeps the lock for so many milliseconds from now, or with `is_added` from its present end. Returns false unless it is
@@ -48,38 +52,40 @@ impl Stream {
     pub fn extend_lock(&self, token: Bytes, ms: u64, is_added: bool) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             check_size(token.len())?;
-            let reply = self.ask_values("lock", Write, ValueCall::Extend { token, ms, is_added }).await?;
-            Ok(reply.count > 0)
+            let reply = self.ask_values("lock", Write, ExtendLock { token, ms, is_added }).await?;
+            Ok(reply.is_done)
         })
     }
 
     /// Releases the lock if it was taken with this token.
     pub fn unlock(&self, token: Bytes) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.ask_values("unlock", Write, ValueCall::Unlock { token }).await?.count > 0) })
+        Box::pin(async move { Ok(self.ask_values("unlock", Write, ReleaseLock { token }).await?.is_done) })
     }
 
     /// Adds members with their scores to the sorted set, and returns how many are new. The others get their new scores, unless
     /// it `keeps_scores`.
     pub fn insert_members(&self, members: Vec<(u64, Bytes)>, keeps_scores: bool) -> BoxFuture<'_, Result<u64>> {
         let bytes = members.iter().map(|(_, member)| member_bytes(member)).sum();
-        Box::pin(self.store("insert_members", bytes, ValueCall::Insert { members, keeps_scores }))
+        let call = InsertMembers { members, keeps_scores };
+        Box::pin(async move { Ok(self.store("insert_members", bytes, call).await?.count) })
     }
 
     /// Returns the number of members with scores from `min` to `max`.
     pub fn count_members(&self, min: u64, max: u64) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(async move { Ok(self.ask_values("count_members", Read, ValueCall::Count { min, max }).await?.count) })
+        Box::pin(async move { Ok(self.ask_values("count_members", Read, CountMembers { min, max }).await?.count) })
     }
 
     /// Returns members with their scores.
     pub fn select_members(&self, range: MemberRange) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
-        Box::pin(async move { Ok(self.read_values("read_members", ValueCall::Range(range)).await?.members) })
+        let bytes_of = |reply: &Members| reply.members.iter().map(|(_, member)| member_bytes(member)).sum();
+        Box::pin(async move { Ok(self.read_values("read_members", range, bytes_of).await?.members) })
     }
 
     /// Returns the score of a member.
     pub fn score_of(&self, member: Bytes) -> BoxFuture<'_, Result<Option<u64>>> {
         Box::pin(async move {
             check_size(member_bytes(&member))?;
-            let reply = self.ask_values("read_members", Read, ValueCall::Find { member }).await?;
+            let reply = self.ask_values("read_members", Read, FindMember { member }).await?;
             Ok(reply.members.first().map(|(score, _)| *score))
         })
     }
@@ -88,21 +94,25 @@ impl Stream {
     pub fn remove_members(&self, members: Vec<Bytes>) -> BoxFuture<'_, Result<u64>> {
         Box::pin(async move {
             check_size(members.iter().map(|member| member_bytes(member)).sum())?;
-            Ok(self.ask_values("remove_members", Write, ValueCall::Remove { members }).await?.count)
+            Ok(self.ask_values("remove_members", Write, RemoveMembers { members }).await?.count)
         })
     }
 
     /// Removes and returns the members with the lowest scores.
     pub fn pop_lowest(&self, count: usize) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>>> {
-        Box::pin(async move { Ok(self.ask_values("pop_members", Read, ValueCall::PopLowest { count }).await?.members) })
+        Box::pin(async move { Ok(self.ask_values("pop_members", Read, PopLowest { count }).await?.members) })
     }
 
     /// Fetches an answer that can be large, and waits until the client has the memory and the quota for it.
-    async fn read_values(&self, action: &'static str, call: ValueCall) -> Result<StreamReply> {
+    async fn read_values<C: StreamCall<Reply: Default>>(
+        &self,
+        action: &'static str,
+        call: C,
+        bytes_of: fn(&C::Reply) -> usize,
+    ) -> Result<C::Reply> {
         let call = pin!(self.ask_values(action, Read, call));
         let (reply, place) = self.service.once_with_answer_place(Places::Entries, call).await?;
-        let token_bytes = reply.lock.as_ref().map_or(0, |lock| lock.token.len());
-        let bytes = token_bytes + reply.members.iter().map(|(_, member)| member_bytes(member)).sum::<usize>();
+        let bytes = bytes_of(&reply);
         if bytes > 0 {
             let _memory = self.service.reader_memory().acquire(bytes).await?;
             drop(place);
@@ -111,19 +121,20 @@ impl Stream {
         Ok(reply)
     }
 
-    pub(super) async fn ask_values(
+    /// A key without a topic has the default reply.
+    pub(super) async fn ask_values<C: StreamCall<Reply: Default>>(
         &self,
         action: &'static str,
         operation: Operation,
-        call: ValueCall,
-    ) -> Result<StreamReply> {
-        Ok(self.ask(action, operation, Kind::Values, StreamCall::Value(call)).await?.unwrap_or_default())
+        call: C,
+    ) -> Result<C::Reply> {
+        Ok(self.ask(action, operation, call).await?.unwrap_or_default())
     }
 
-    async fn store(&self, action: &'static str, bytes: usize, call: ValueCall) -> Result<u64> {
+    async fn store<C: StreamCall + Clone>(&self, action: &'static str, bytes: usize, call: C) -> Result<C::Reply> {
         self.service.check(action, &self.access(Write))?;
         check_size(bytes)?;
         self.service.pay(QuotaKind::ProducerByteRate, || bytes).await;
-        Ok(self.creating(Kind::Values, || self.call(Kind::Values, None, StreamCall::Value(call.clone()))).await?.count)
+        self.creating(Kind::Values, || self.call(None, call.clone())).await
     }
 }

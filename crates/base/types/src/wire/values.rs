@@ -117,6 +117,15 @@ impl<T: Value> Value for Box<T> {
     }
 }
 
+/// A message without fields. It skips those that a later version adds.
+impl Value for () {
+    fn encode(&self, _: &mut Vec<u8>) {}
+
+    fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
+        Fields::of(raw).map(drop)
+    }
+}
+
 /// A pair is a message with the fields 1 and 2.
 impl<A: Field, B: Field> Value for (A, B) {
     fn encode(&self, out: &mut Vec<u8>) {

@@ -68,7 +68,7 @@ pub(super) async fn claim(mut call: Call<'_>) -> Result<()> {
     }
     let (group, count) = (call.group(key, name, Some(consumer))?, transfer.count);
     let (messages, _) =
-        group.transfer(transfer, false, is_forced).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
+        group.claim(transfer, false, is_forced).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
     write_claimed(&mut call, &group, &messages, count).await
 }
 
@@ -89,7 +89,7 @@ pub(super) async fn claim_idle(mut call: Call<'_>) -> Result<()> {
     }
     let (group, count) = (call.group(key, name, Some(consumer))?, transfer.count);
     let (messages, next) =
-        group.transfer(transfer, false, false).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
+        group.claim(transfer, false, false).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
     call.reply().array(3).id(next.unwrap_or(RecordId::MIN));
     write_claimed(&mut call, &group, &messages, count).await?;
     call.reply().list(&Vec::from_iter(messages.iter().filter(|it| it.is_gone)), |reply, it| reply.id(it.id));
@@ -132,7 +132,7 @@ pub(super) async fn release(mut call: Call<'_>) -> Result<()> {
     let (transfer, group) =
         (Transfer { count, deliveries, ..transfer_of(selection, usize::MAX, 0) }, call.group(key, name, None)?);
     let (messages, _) =
-        group.transfer(transfer, true, is_forced).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
+        group.claim(transfer, true, is_forced).await.map_err(|it| Error::from(it).or_no_group(key, name, ""))?;
     call.reply().integer(messages.len());
     Ok(())
 }

@@ -47,8 +47,8 @@ async fn change(call: &mut Call<'_>, subcommand: &[u8], key: &[u8], name: &[u8])
             Err(error) if error.code == ErrorCode::UnknownGroup => 0,
             deleted => deleted.map(|()| 1)?,
         },
-        "createconsumer" => call.group(key, name, call.args.peek())?.add_assignee().await?.into(),
-        "delconsumer" => call.group(key, name, call.args.peek())?.dismiss().await?,
+        "createconsumer" => call.group(key, name, call.args.peek())?.create_consumer().await?.into(),
+        "delconsumer" => call.group(key, name, call.args.peek())?.delete_consumer().await?,
         other => return place(call, subcommand, other == "create", (key, name)).await,
     };
     call.reply().integer(count);

@@ -204,7 +204,7 @@ impl<'a> Request<'a> {
             count: Count::Raise,
             deliveries: None,
         };
-        let (messages, _) = group.transfer(transfer, false, false).await?;
+        let (messages, _) = group.claim(transfer, false, false).await?;
         let (found, mut count) = (group.fetch(&messages).await?, 0);
         for (message, entry) in with_entries(&messages, &found) {
             match (entry, is_claim) {
@@ -247,7 +247,7 @@ impl<'a> Request<'a> {
                 Source::Stream(stream, _) | Source::Last(stream, _) => stream.check_readable()?,
                 Source::New(group) | Source::Pending(group, _) => {
                     keys.push(key);
-                    checks.push(group.add_assignee());
+                    checks.push(group.create_consumer());
                 }
             }
         }

@@ -1,97 +1,34 @@
 //! What the leader of a queue does for a call.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use highwater_broker::partition::IdempotencyKey;
 use highwater_broker::queues::QueueError;
 use highwater_groups::queue::command::{MoveError, SettleError};
-use highwater_groups::queue::{AckToken, Batching, Outcome, Reason, Stall, Terms};
-use highwater_metadata::SQS_GROUP;
+use highwater_groups::queue::{Batching, Outcome, Reason, Stall, Terms};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Offset, wire};
+use highwater_types::{ErrorCode, RecordId};
 
-use super::{Ask, Attendance, Call, Counts, Delivery, FORMAT, Proto, Reply, Take, Verdict, decode};
+use super::leader::Leader;
+use super::{
+    Abandon, Attend, Count, CountReply, Counts, Delivery, FindAssignees, FindAssigneesReply, Purge, Remove, SetLeases,
+    Settle, SettleReply, Store, StoreReply, Take, TakeReply, Verdict, Verdicts, Wait, WaitReply,
+};
 use crate::append::{AppendOptions, Room};
-use crate::local_replica::LocalReplica;
 use crate::produce::plain::batch_of;
 use crate::queues::{Declared, LocalQueue, Records, Taken, Taking, records};
-use crate::{ApiError, Budget, Result, Service};
+use crate::relay::Proto;
+use crate::{ApiError, Budget, Result};
 
 pub(super) const ABANDONED: &str = "the worker's connection ended";
 /// With a lease of length 0, messages are leased for this long while their records are read.
 const LOOK_MS: u64 = 5_000;
 
-struct Leader<'a> {
-    service: &'a Service,
-    replica: LocalReplica,
-    queue: LocalQueue,
-    declared: Option<Declared>,
-    /// True for a count on a standby, which gets a queue group from its source before or after the definition.
-    counts_copy: bool,
-}
-
-/// Answers the call of another node.
-pub(crate) async fn answer_to_wire(service: &Service, request: Bytes) -> Result<Bytes> {
-    let mut ask: Ask = decode(&request)?;
-    ask.complete();
-    Ok(wire::encode(FORMAT, &answer(service, &ask).await?))
-}
-
-/// Fails unless this node leads the queue.
-pub(super) async fn answer(service: &Service, ask: &Ask) -> Result<Reply> {
-    // This node may not know a new topic yet, so only the caller can tell that one is deleted.
-    let topic = service.router.image().topic_by_id(ask.topic).cloned().ok_or(QueueError::NotLeader { leader: None })?;
-    let replica = LocalReplica::find(service, &topic.name, ask.partition)?;
-    replica.check_leader()?;
-    let queue = match ask.names.clone() {
-        Some((group, worker)) => LocalQueue::new(replica.handle.clone(), group, worker),
-        None => LocalQueue::of_node(replica.handle.clone(), SQS_GROUP)?,
-    };
-    let declared = Declared::of(&service.router.image(), ask.topic, queue.group.as_str());
-    let counts_copy = matches!(ask.call, Call::Count) && service.router.image().is_on_standby(ask.topic);
-    if let Some(declared) = declared.as_ref().filter(|_| !counts_copy) {
-        Box::pin(service.declare_group(declared, &queue, ask.partition, |config| config)).await?;
-    }
-    if let Some(is_pinned) = ask.poller {
-        queue.note_poll(is_pinned);
-    }
-    Leader { service, replica, queue, declared, counts_copy }.answer(ask).await
-}
-
 impl Leader<'_> {
-    /// Each future is boxed by itself, so that a waiting call is small.
-    fn answer<'a>(&'a self, ask: &'a Ask) -> BoxFuture<'a, Result<Reply>> {
-        match &ask.call {
-            Call::Store { records, is_move, tells_originals } => {
-                Box::pin(self.store_once(records, *is_move, *tells_originals))
-            }
-            Call::Take(take) => Box::pin(self.take(take, ask.poller.is_some())),
-            Call::Wait { wait_ms, awaited } => Box::pin(self.wait(Duration::from_millis(*wait_ms), *awaited)),
-            Call::Remove { tokens } => Box::pin(self.remove(tokens)),
-            Call::SetLeases { leases } => Box::pin(self.set_leases(leases)),
-            Call::Count => Box::pin(self.count()),
-            Call::Purge => Box::pin(async { self.queue.purge_all().await.map(|_| Reply::default()) }),
-            Call::Settle { outcomes } => Box::pin(async {
-                let settled = self.service.settle_reported(self.replica.id(), &self.queue, outcomes).await?;
-                Ok(Reply { settled: settled.into_iter().map(Proto).collect(), ..Reply::default() })
-            }),
-            Call::Abandon { tokens } => Box::pin(async {
-                let lost = Outcome::Lost { reason: Reason::new(ABANDONED) };
-                self.queue.settle(tokens.iter().map(|token| (*token, lost.clone())).collect()).await?.await?;
-                Ok(Reply::default())
-            }),
-            Call::Attend(attendance) => Box::pin(self.attend(attendance)),
-            Call::Stream(call) => Box::pin(async {
-                let reply = crate::streams::answer(self.service, &self.replica, &self.queue, call).await?;
-                Ok(Reply { stream: Some(Box::new(reply)), ..Reply::default() })
-            }),
-        }
-    }
-
-    async fn take(&self, take: &Take, is_poll: bool) -> Result<Reply> {
+    pub(super) async fn take(&self, take: &Take) -> Result<TakeReply> {
+        let take = &if self.is_of_level_11 { Cow::Owned(take.completed()) } else { Cow::Borrowed(take) };
         let terms =
             Terms { lease_ms: take.terms.lease_ms.map(|ms| if ms == 0 { LOOK_MS } else { ms }), ..take.terms.clone() };
         if let Some(id) = &take.repeat_id
@@ -100,13 +37,13 @@ impl Leader<'_> {
             return Ok(reply);
         }
         if take.max == 0 {
-            return Ok(Reply::default());
+            return Ok(TakeReply::default());
         }
-        let (mut taking, mut records) =
-            (Taking::default(), Records::within(take.bytes_max, self.replica.topic.name.as_str()));
+        let mut taking = Taking::default();
+        let mut records = Records::within(take.bytes_max, self.replica.topic.name.as_str());
         self.queue.take_more(&mut taking, take.max, &terms, &mut records).await?;
         // A single request gets what was sent before it. An inspection waits until the queue has read that.
-        if is_poll
+        if self.is_poll
             && taking.stall == Some(Stall::Unscanned)
             && (taking.len() == 0 || terms.batching == Batching::WithFollowers)
         {
@@ -128,18 +65,19 @@ impl Leader<'_> {
             // Programs expect a message in the dead-letter queue once a receive has passed it over.
             self.service.await_mover(declared, self.replica.id(), &self.queue).await;
         } else if take.terms.lease_ms == Some(0) {
-            self.set_leases(&reply.deliveries.iter().map(|delivery| (delivery.token, 0)).collect::<Vec<_>>()).await?;
+            let leases = reply.deliveries.iter().map(|delivery| (delivery.token, 0)).collect();
+            self.set_leases(&SetLeases { leases }).await?;
         }
         Ok(reply)
     }
 
     /// Answers a repeated request with those of its messages that it still has, and begins their leases anew.
-    async fn repeat(&self, id: &str, take: &Take) -> Result<Option<Reply>> {
+    async fn repeat(&self, id: &str, take: &Take) -> Result<Option<TakeReply>> {
         let topic = &self.replica.topic;
         let now = self.service.clock.instant() + self.service.clock.lead();
         let Some(given) = self.service.repeats.get(self.replica.id(), id, now) else { return Ok(None) };
         if given.bytes > take.bytes_max {
-            return Ok(Some(Reply { next_bytes: given.bytes, ..Reply::default() }));
+            return Ok(Some(TakeReply { next_bytes: given.bytes, ..TakeReply::default() }));
         }
         let mut records = Records::within(take.bytes_max, topic.name.as_str());
         let lease_ms = take.terms.lease_ms.unwrap_or(0);
@@ -147,14 +85,16 @@ impl Leader<'_> {
         Ok((!taken.leases.is_empty()).then(|| self.reply_of(taken, records, &take.terms)))
     }
 
-    fn reply_of(&self, Taken { leases, stall, awaited }: Taken, mut records: Records, terms: &Terms) -> Reply {
-        let (partition, bytes) = (self.replica.partition, records.bytes);
+    fn reply_of(&self, Taken { leases, stall, awaited }: Taken, mut records: Records, terms: &Terms) -> TakeReply {
+        let partition = self.replica.partition;
+        let bytes = records.bytes;
         let lease_ms = terms.lease_ms.or_else(|| Some(self.queue.config()?.lease_ms)).unwrap_or(0);
         let deliveries = leases.iter().zip(records.take()).map(|(lease, body)| {
-            let (record, first_attempt_at) = (Proto(body.into_record().unwrap_or_default()), lease.first_attempt_at);
+            let record = Proto(body.into_record().unwrap_or_default());
+            let first_attempt_at = lease.first_attempt_at;
             Delivery { record, token: lease.token, attempt: lease.attempt, first_attempt_at, partition, lease_ms }
         });
-        Reply {
+        TakeReply {
             deliveries: deliveries.collect(),
             is_over_limit: leases.is_empty() && matches!(stall, Some(Stall::GroupCap | Stall::WorkerCap)),
             is_drained: awaited.is_some() || stall.is_some_and(|stall| stall != Stall::WorkerCap),
@@ -162,11 +102,12 @@ impl Leader<'_> {
             bytes,
             next_bytes: records.next_bytes,
             awaited,
-            ..Reply::default()
+            ready: 0,
         }
     }
 
-    async fn wait(&self, wait: Duration, awaited: Option<Offset>) -> Result<Reply> {
+    pub(super) async fn wait(&self, &Wait { wait_ms, awaited }: &Wait) -> Result<WaitReply> {
+        let wait = Duration::from_millis(wait_ms);
         let count = || {
             self.queue.inspect(
                 |leases, queue, context| if leases.has_message(queue, context) { leases.ready_count() } else { 0 },
@@ -189,16 +130,18 @@ impl Leader<'_> {
             error = self.until_deposed() => return Err(error),
             ready = tokio::time::timeout(wait, next), if !wait.is_zero() => ready.unwrap_or(Ok(0))?,
         };
-        Ok(Reply { ready, ..Reply::default() })
+        Ok(WaitReply { ready })
     }
 
-    async fn attend(&self, Attendance { streams, pinned_streams, pollers }: &Attendance) -> Result<Reply> {
-        pollers.iter().for_each(|name| self.replica.handle.queues().activity().polled(&self.queue.group, name, false));
+    pub(super) async fn attend(&self, Attend { streams, pinned_streams, pollers }: &Attend) -> Result<()> {
+        for name in pollers {
+            LocalQueue::new(self.replica.handle.clone(), self.queue.group.clone(), name.clone()).note_poll(false);
+        }
         if *streams > 0 {
             let _counted = self.queue.attend(*streams, *pinned_streams);
             self.until_deposed().await;
         }
-        Ok(Reply::default())
+        Ok(())
     }
 
     async fn until_deposed(&self) -> ApiError {
@@ -213,16 +156,41 @@ impl Leader<'_> {
         QueueError::NotLeader { leader }.into()
     }
 
-    async fn remove(&self, tokens: &[AckToken]) -> Result<Reply> {
+    pub(super) async fn settle(&self, Settle { outcomes }: &Settle) -> Result<SettleReply> {
+        let settled = self.service.settle_reported(self.replica.id(), &self.queue, outcomes).await?;
+        Ok(SettleReply { settled: settled.into_iter().map(Proto).collect() })
+    }
+
+    pub(super) async fn abandon(&self, Abandon { tokens }: &Abandon) -> Result<()> {
+        let lost = Outcome::Lost { reason: Reason::new(ABANDONED) };
+        self.queue.settle(tokens.iter().map(|token| (*token, lost.clone())).collect()).await?.await?;
+        Ok(())
+    }
+
+    pub(super) async fn purge(&self, _: &Purge) -> Result<()> {
+        self.queue.purge_all().await.map(drop)
+    }
+
+    pub(super) async fn find_assignees(&self, _: &FindAssignees) -> Result<FindAssigneesReply> {
+        self.queue.confirm_leader().await?;
+        let has_assignees = match self.queue.assignments(RecordId::MIN..=RecordId::MAX, 0, None, 0).await {
+            Ok(found) => found.count > 0 || !found.assignees.is_empty(),
+            Err(error) if error.code == ErrorCode::UnknownGroup => false,
+            Err(error) => return Err(error),
+        };
+        Ok(FindAssigneesReply { has_assignees })
+    }
+
+    pub(super) async fn remove(&self, Remove { tokens }: &Remove) -> Result<Verdicts> {
         let verdict = |result| match result {
             Ok(()) => Verdict::Done,
             Err(MoveError::Leased) => Verdict::Superseded,
             Err(_) => Verdict::Unknown,
         };
-        Ok(Reply { verdicts: self.queue.remove(tokens).await?.into_iter().map(verdict).collect(), ..Reply::default() })
+        Ok(Verdicts { verdicts: self.queue.remove(tokens).await?.into_iter().map(verdict).collect() })
     }
 
-    async fn set_leases(&self, leases: &[(AckToken, u64)]) -> Result<Reply> {
+    pub(super) async fn set_leases(&self, SetLeases { leases }: &SetLeases) -> Result<Verdicts> {
         let verdict = |result| match result {
             Ok(_) => Verdict::Done,
             Err(SettleError::Stale | SettleError::Foreign) => Verdict::NotInFlight,
@@ -234,15 +202,15 @@ impl Leader<'_> {
             .settle(leases.iter().map(|(token, ms)| (*token, Outcome::Hide { ms: *ms })).collect())
             .await?
             .await?;
-        Ok(Reply { verdicts: results.into_iter().map(verdict).collect(), ..Reply::default() })
+        Ok(Verdicts { verdicts: results.into_iter().map(verdict).collect() })
     }
 
-    async fn count(&self) -> Result<Reply> {
+    pub(super) async fn count(&self, _: &Count) -> Result<CountReply> {
         let (stats, _) = match self.queue.stats().await {
             // A failover at this moment would deliver every record.
-            Err(error) if self.counts_copy && error.code == ErrorCode::UnknownGroup => {
+            Err(error) if self.reads_copy && error.code == ErrorCode::UnknownGroup => {
                 let counts = Counts { visible: self.replica.handle.record_count(), ..Counts::default() };
-                return Ok(Reply { counts: Some(counts), ..Reply::default() });
+                return Ok(CountReply { counts });
             }
             stats => stats?,
         };
@@ -253,19 +221,18 @@ impl Leader<'_> {
             in_flight: (stats.leased + stats.settling + stats.resting + stalled) as u64,
             delayed: stats.delayed as u64,
         };
-        Ok(Reply { counts: Some(counts), ..Reply::default() })
+        Ok(CountReply { counts })
     }
 
     /// Stores each record as a batch of its own, because a key belongs to a batch. They share a sync.
-    async fn store_once(
+    pub(super) async fn store_once(
         &self,
-        records: &[(Bytes, Proto<v1::Record>)],
-        is_move: bool,
-        tells_originals: bool,
-    ) -> Result<Reply> {
+        &Store { ref records, is_move, tells_originals }: &Store,
+    ) -> Result<StoreReply> {
         self.service.check_not_audit(&self.replica.topic.name)?;
-        let (service, now) = (self.service, self.service.clock.now());
-        let (mut batches, mut pending, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
+        let service = self.service;
+        let now = service.clock.now();
+        let mut batches = Vec::new();
         for (key, record) in records {
             let key =
                 key.first_chunk().copied().ok_or_else(|| ApiError::invalid("the key of a record is too short"))?;
@@ -278,10 +245,12 @@ impl Leader<'_> {
             ));
         }
         let room = Room { is_move, guard: Some(Default::default()) };
+        let mut pending = Vec::new();
         for (key, batch, permit) in batches {
             let options = AppendOptions::of_queue(permit, room.clone());
             pending.push(self.replica.append_checked(service, batch, Some(key), options).await?);
         }
+        let mut offsets = Vec::new();
         let mut earlier = BTreeSet::new();
         for append in pending {
             let stored = append.await?;
@@ -294,6 +263,6 @@ impl Leader<'_> {
                 records::read_in_time(&self.replica.handle, &[offset], Duration::ZERO).await.unwrap_or_default();
             originals.extend(found.into_values().map(|record| Proto(v1::Record { value: None, ..record })));
         }
-        Ok(Reply { offsets, originals, ..Reply::default() })
+        Ok(StoreReply { offsets, originals })
     }
 }

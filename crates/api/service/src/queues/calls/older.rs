@@ -6,96 +6,132 @@ use bytes::Bytes;
 use highwater_groups::queue::{Batching, Terms};
 use highwater_proto::internal::{SQS_RECEIVE, SQS_STORE};
 use highwater_proto::{Method, methods, v1};
-use highwater_types::{limits, wire};
+use highwater_types::limits;
 
-use super::send::CALL_TIMEOUT;
-use super::{Ask, Call, Delivery, FORMAT, Proto, Reply, Take, decode};
-use crate::Result;
+use super::answer::ABANDONED;
+use super::leader::{AtLeader, CALL_TIMEOUT, Head, LeaderCall};
+use super::{
+    Abandon, Attend, Delivery, Proto, Settle, SettleReply, Store, StoreReply, Take, TakeReply, Wait, WaitReply,
+};
 use crate::forward::{Leader, Traffic};
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::{Worker, token};
+use crate::relay::{decode_reply, encode_call};
+use crate::{ApiError, Result};
 
 /// Such a node cannot be watched, so it is asked for messages at this interval.
 const POLL_MS: u64 = 100;
 
-impl Ask {
-    /// Fills in what level 11 leaves out.
-    pub(super) fn complete(&mut self) {
-        if let (None, Call::Take(take)) = (&self.names, &mut self.call) {
-            let (lease_ms, batching) = (Some(take.lease_ms), Batching::WithFollowers);
-            take.terms = Terms { lease_ms, batching, tells_first_attempt: true, ..Terms::default() };
-            (take.bytes_max, self.poller) = (limits::MESSAGE_BYTES_MAX - 1_024, Some(false));
-        }
+impl Take {
+    /// Returns the call with what level 11 leaves out.
+    pub(super) fn completed(&self) -> Self {
+        let terms = Terms {
+            lease_ms: Some(self.lease_ms),
+            batching: Batching::WithFollowers,
+            tells_first_attempt: true,
+            ..Terms::default()
+        };
+        Self { terms, bytes_max: limits::MESSAGE_BYTES_MAX - 1_024, ..self.clone() }
     }
 }
 
-impl Worker {
-    pub(super) async fn call_older(&self, leader: &Leader, ask: &Ask) -> Result<Reply> {
-        let nodes = self.service.nodes();
-        let encoded = async |traffic, method: Method<Bytes, Bytes>| {
-            decode(&nodes.call(leader, traffic, method, wire::encode(FORMAT, ask), CALL_TIMEOUT).await?)
-        };
-        match &ask.call {
-            // A stream exists only where every node knows it, so this one has not introduced itself yet.
-            Call::Stream(_) => Err(leader.unavailable("cannot be reached from this node")),
-            Call::Wait { wait_ms, .. } => {
-                tokio::time::sleep(Duration::from_millis(POLL_MS.min(*wait_ms))).await;
-                Ok(Reply { ready: 1, ..Reply::default() })
-            }
-            // The node knows no limit of bytes, so its messages need an answer of their own.
-            Call::Attend(_) | Call::Take(Take { is_first: false, .. }) => Ok(Reply::default()),
-            Call::Take(take) if take.bytes_max < ANSWER_BYTES => {
-                Ok(Reply { next_bytes: ANSWER_BYTES, ..Reply::default() })
-            }
-            Call::Take(take) => {
-                let reply: Reply = match take.terms.tells_first_attempt {
-                    true => encoded(Traffic::Other, SQS_RECEIVE).await?,
-                    false => self.receive_at(leader, ask, take).await?,
-                };
-                let ready = reply.deliveries.len();
-                let largest = reply.deliveries.iter().map(|it| prost::Message::encoded_len(&it.record.0)).max();
-                Ok(Reply {
-                    ready,
-                    is_drained: ready == 0,
-                    bytes: largest.map_or(0, |bytes| bytes.max(ANSWER_BYTES)),
-                    ..reply
-                })
-            }
-            Call::Settle { outcomes } => self.settle_at(leader, outcomes.iter().map(|it| it.0.clone()).collect()).await,
-            Call::Abandon { tokens } => {
-                let fail = v1::outcome::Kind::Fail(v1::Fail {
-                    reason: super::answer::ABANDONED.to_owned(),
-                    retry_after_ms: Some(0),
-                });
-                self.settle_at(
-                    leader,
-                    tokens.iter().map(|it| token::outcome(ask.partition, *it, fail.clone())).collect(),
-                )
-                .await
-            }
-            Call::Store { .. } => encoded(Traffic::Batches, SQS_STORE).await,
-            Call::Remove { .. } | Call::SetLeases { .. } | Call::Count | Call::Purge => {
-                encoded(Traffic::Other, SQS_RECEIVE).await
-            }
-        }
+/// A leader below feature level 14, as one call sees it.
+pub(crate) struct OlderLeader<'a> {
+    pub(super) worker: &'a Worker,
+    pub(super) leader: &'a Leader,
+    pub(super) head: &'a Head,
+}
+
+impl OlderLeader<'_> {
+    pub(super) fn unreachable(&self) -> ApiError {
+        self.leader.unavailable("cannot be reached from this node")
     }
 
-    async fn receive_at(&self, leader: &Leader, ask: &Ask, take: &Take) -> Result<Reply> {
-        let (topic, group, worker) = (self.topic.name.to_string(), self.group.to_string(), self.name.to_string());
-        let (partition, messages_max) = (Some(ask.partition.get()), u32::try_from(take.max).unwrap_or(u32::MAX));
-        let request = v1::ReceiveRequest { topic, group, worker, partition, messages_max, wait_ms_max: 0 };
-        let answer = self.service.nodes().call(leader, Traffic::Other, methods::RECEIVE, request, CALL_TIMEOUT).await?;
+    /// Makes a call that level 11 knows.
+    pub(super) async fn pass_on<C: LeaderCall + Clone>(self, call: &C) -> Result<C::Reply> {
+        self.send(Traffic::Other, SQS_RECEIVE, call).await
+    }
+
+    async fn send<C: LeaderCall + Clone>(
+        &self,
+        traffic: Traffic,
+        method: Method<Bytes, Bytes>,
+        call: &C,
+    ) -> Result<C::Reply> {
+        let call = encode_call(self.head, &AtLeader(call.clone()));
+        let reply = self.worker.service.nodes().call(self.leader, traffic, method, call, CALL_TIMEOUT).await?;
+        decode_reply::<AtLeader<C>>(&reply)
+    }
+
+    pub(super) async fn store(self, call: &Store) -> Result<StoreReply> {
+        self.send(Traffic::Batches, SQS_STORE, call).await
+    }
+
+    pub(super) async fn wait(self, call: &Wait) -> Result<WaitReply> {
+        tokio::time::sleep(Duration::from_millis(POLL_MS.min(call.wait_ms))).await;
+        Ok(WaitReply { ready: 1 })
+    }
+
+    /// Such a node counts no workers.
+    pub(super) async fn attend(self, _: &Attend) -> Result<()> {
+        Ok(())
+    }
+
+    pub(super) async fn take(self, take: &Take) -> Result<TakeReply> {
+        // The node knows no limit of bytes, so its messages need an answer of their own.
+        if !take.is_first {
+            return Ok(TakeReply::default());
+        }
+        if take.bytes_max < ANSWER_BYTES {
+            return Ok(TakeReply { next_bytes: ANSWER_BYTES, ..TakeReply::default() });
+        }
+        let reply = if take.terms.tells_first_attempt { self.pass_on(take).await? } else { self.receive(take).await? };
+        let ready = reply.deliveries.len();
+        let largest = reply.deliveries.iter().map(|delivery| prost::Message::encoded_len(&delivery.record.0)).max();
+        let bytes = largest.map_or(0, |bytes| bytes.max(ANSWER_BYTES));
+        Ok(TakeReply { ready, is_drained: ready == 0, bytes, ..reply })
+    }
+
+    async fn receive(&self, take: &Take) -> Result<TakeReply> {
+        let partition = self.head.partition;
+        let request = v1::ReceiveRequest {
+            topic: self.worker.topic.name.to_string(),
+            group: self.worker.group.to_string(),
+            worker: self.worker.name.to_string(),
+            partition: Some(partition.get()),
+            messages_max: u32::try_from(take.max).unwrap_or(u32::MAX),
+            wait_ms_max: 0,
+        };
+        let nodes = self.worker.service.nodes();
+        let answer = nodes.call(self.leader, Traffic::Other, methods::RECEIVE, request, CALL_TIMEOUT).await?;
         let delivery = |v1::QueueMessage { record, token, attempt, lease_ms, .. }| {
-            let ((partition, token), record) = (token::from_wire(&token)?, Proto(record.unwrap_or_default()));
+            let (partition, token) = token::from_wire(&token)?;
+            let record = Proto(record.unwrap_or_default());
             Ok(Delivery { record, token, attempt, first_attempt_at: None, partition, lease_ms })
         };
-        Ok(Reply { deliveries: answer.messages.into_iter().map(delivery).collect::<Result<_>>()?, ..Reply::default() })
+        let deliveries = answer.messages.into_iter().map(delivery).collect::<Result<_>>()?;
+        Ok(TakeReply { deliveries, ..TakeReply::default() })
     }
 
-    async fn settle_at(&self, leader: &Leader, outcomes: Vec<v1::Outcome>) -> Result<Reply> {
-        let (topic, group, worker) = (self.topic.name.to_string(), self.group.to_string(), self.name.to_string());
-        let request = v1::SettleRequest { topic, group, worker, outcomes };
-        let answer = self.service.nodes().call(leader, Traffic::Other, methods::SETTLE, request, CALL_TIMEOUT).await?;
-        Ok(Reply { settled: answer.results.into_iter().map(Proto).collect(), ..Reply::default() })
+    pub(super) async fn settle(self, call: &Settle) -> Result<SettleReply> {
+        self.report(call.outcomes.iter().map(|outcome| outcome.0.clone()).collect()).await
+    }
+
+    pub(super) async fn abandon(self, call: &Abandon) -> Result<()> {
+        let fail = v1::outcome::Kind::Fail(v1::Fail { reason: ABANDONED.to_owned(), retry_after_ms: Some(0) });
+        let outcomes = call.tokens.iter().map(|one| token::outcome(self.head.partition, *one, fail.clone()));
+        self.report(outcomes.collect()).await.map(drop)
+    }
+
+    async fn report(&self, outcomes: Vec<v1::Outcome>) -> Result<SettleReply> {
+        let request = v1::SettleRequest {
+            topic: self.worker.topic.name.to_string(),
+            group: self.worker.group.to_string(),
+            worker: self.worker.name.to_string(),
+            outcomes,
+        };
+        let nodes = self.worker.service.nodes();
+        let answer = nodes.call(self.leader, Traffic::Other, methods::SETTLE, request, CALL_TIMEOUT).await?;
+        Ok(SettleReply { settled: answer.results.into_iter().map(Proto).collect() })
     }
 }

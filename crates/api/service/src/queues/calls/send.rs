@@ -1,43 +1,52 @@
 //! Brings a call to the leader of its partition.
 
-use std::time::Duration;
-
 use futures_util::future::BoxFuture;
-use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicPartition, wire};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicPartition};
 
-use super::answer::answer;
-use super::{Ask, Call, FORMAT, Reply, decode};
-use crate::forward::{Effect, Leader, Target};
+use super::leader::{AtLeader, Head, LeaderCall, answer};
+use super::older::OlderLeader;
+use crate::forward::{Leader, Target};
+use crate::queues::CALLS_MAX;
 use crate::queues::Worker;
 use crate::{ApiError, Result};
-
-pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 impl Worker {
-    /// Has the leader answer a call, on this node or on another one. A `Take` holds memory, so it does not wait for an election.
-    pub(crate) fn call(&self, partition: u32, call: Call) -> BoxFuture<'_, Result<Reply>> {
-        let (topic, partition) = (self.topic.id, PartitionId::new(partition));
-        let poller = self
-            .is_polling
-            .then_some(self.is_pinned)
-            .filter(|_| matches!(call, Call::Take(_) | Call::Wait { .. } | Call::Stream(_)));
-        let ask = Ask { topic, call, partition, names: Some((self.group.clone(), self.name.clone())), poller };
+    /// Has the leader answer a call, on this node or on another one.
+    pub(crate) fn call<C: LeaderCall>(&self, partition: u32, call: C) -> BoxFuture<'_, Result<C::Reply>> {
+        let head = self.head(PartitionId::new(partition), C::IS_POLL);
+        let call = AtLeader(call);
         Box::pin(async move {
-            let mut search = self.service.search(TopicPartition { topic, partition }, true);
-            if matches!(ask.call, Call::Take(_)) {
+            let mut search = self.service.search(TopicPartition { topic: head.topic, partition: head.partition }, true);
+            if !C::AWAITS_ELECTION {
                 search.forbid_pauses();
             }
             loop {
                 let result = match search.next().await? {
-                    Target::Local if self.service.router.image().topic_by_id(topic).is_none() => Err(self.deleted()),
-                    Target::Local => answer(&self.service, &ask).await,
-                    Target::Leader(leader) => self.forward(&leader, &ask).await,
+                    Target::Local if self.is_deleted() => Err(self.deleted()),
+                    Target::Local => answer(&self.service, &head, &call.0).await,
+                    Target::Leader(leader) => self.forward(&leader, &head, &call).await,
                 };
                 if let Some(reply) = search.result(result)? {
                     return Ok(reply);
                 }
             }
         })
+    }
+
+    /// Makes a call in every partition, and returns the replies in their order.
+    pub(crate) fn call_all<C: LeaderCall>(&self, call: fn() -> C) -> BoxFuture<'_, Result<Vec<C::Reply>>> {
+        let calls = stream::iter(0..self.topic.partition_count()).map(move |partition| self.call(partition, call()));
+        Box::pin(calls.buffered(CALLS_MAX).try_collect())
+    }
+
+    fn head(&self, partition: PartitionId, is_poll: bool) -> Head {
+        Head {
+            topic: self.topic.id,
+            partition,
+            names: Some((self.group.clone(), self.name.clone())),
+            poller: (is_poll && self.is_polling).then_some(self.is_pinned),
+        }
     }
 
     /// Resolves when the node stops, or the topic is deleted.
@@ -49,28 +58,25 @@ impl Worker {
         }
     }
 
+    fn is_deleted(&self) -> bool {
+        self.service.router.image().topic_by_id(self.topic.id).is_none()
+    }
+
     fn deleted(&self) -> ApiError {
         ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' was deleted", self.topic.name))
     }
 
-    async fn forward(&self, leader: &Leader, ask: &Ask) -> Result<Reply> {
-        // Such leases end with the leader's term, so they are only for workers on its own node: see `beside_leader`.
-        if matches!(&ask.call, Call::Take(take) if take.terms.settles_by_offset) {
-            return Ok(Reply::default());
+    async fn forward<C: LeaderCall>(&self, leader: &Leader, head: &Head, call: &AtLeader<C>) -> Result<C::Reply> {
+        if let Some(reply) = call.0.reply_unless_local() {
+            return Ok(reply);
         }
         if !self.service.peers.is_connected(leader.node) {
             return Err(leader.unavailable("cannot be reached from this node"));
         }
         if !self.service.peers.understands(leader.node, FeatureLevel::FOURTEEN) {
-            return Box::pin(self.call_older(leader, ask)).await;
+            return call.0.ask_older(OlderLeader { worker: self, leader, head }).await;
         }
-        let (effect, limit) = match &ask.call {
-            Call::Stream(call) if call.only_waits() => (Effect::None, None),
-            Call::Stream(call) if !call.only_reads() => (Effect::Change, Some(CALL_TIMEOUT)),
-            Call::Wait { wait_ms: 1.., .. } | Call::Attend(_) => (Effect::None, None),
-            Call::Store { .. } | Call::Settle { .. } => (Effect::Change, Some(CALL_TIMEOUT)),
-            _ => (Effect::None, Some(CALL_TIMEOUT)),
-        };
-        decode(&self.service.ask_at(leader.node, wire::encode(FORMAT, ask), effect, limit).await?)
+        let manner = call.0.manner();
+        self.service.ask_at(leader.node, head, call, manner.effect(), manner.time_limit()).await
     }
 }

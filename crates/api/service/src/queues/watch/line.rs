@@ -11,7 +11,7 @@ use highwater_types::Offset;
 use tokio::time::Instant;
 
 use crate::locked;
-use crate::queues::calls::Reply;
+use crate::queues::calls::TakeReply;
 
 /// The time after which a worker tries a partition again that had nothing for it alone.
 const REST: Duration = Duration::from_millis(100);
@@ -39,10 +39,17 @@ impl Line {
         Some((partition, count))
     }
 
-    pub(super) fn report(&mut self, partition: u32, reply: &Reply) {
+    pub(super) fn report(&mut self, partition: u32, reply: &TakeReply) {
         self.awaited.extend(reply.awaited.map(|offset| (partition, offset)));
         if reply.is_drained || reply.ready > 0 {
             self.set(partition, reply.ready);
+        }
+    }
+
+    /// Takes the number of messages that a wait has found. A wait that has found none proves nothing.
+    pub(super) fn report_ready(&mut self, partition: u32, ready: usize) {
+        if ready > 0 {
+            self.set(partition, ready);
         }
     }
 
@@ -127,7 +134,7 @@ impl Skipped {
     }
 
     /// Takes the result of a request for messages.
-    pub(in crate::queues) fn note(&mut self, partition: u32, reply: &Reply, now: Instant) {
+    pub(in crate::queues) fn note(&mut self, partition: u32, reply: &TakeReply, now: Instant) {
         self.remove(partition);
         self.0.extend(reply.is_held_back.then(|| (partition, Some(now + REST))));
     }

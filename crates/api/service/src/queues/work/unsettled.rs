@@ -16,7 +16,7 @@ use highwater_types::PartitionId;
 
 use super::leased::LeasedMessages;
 use crate::Result;
-use crate::queues::calls::{Call, Reply};
+use crate::queues::calls::{Abandon, TakeReply};
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::outcomes::has_ended_lease;
 use crate::queues::{Worker, token};
@@ -27,7 +27,7 @@ pub(super) struct Granted {
     pub(super) asked: usize,
     /// The number of settle requests that were answered before it was sent.
     pub(super) settled_before: u64,
-    pub(super) result: Result<(Reply, Option<BytePermit>)>,
+    pub(super) result: Result<(TakeReply, Option<BytePermit>)>,
 }
 
 /// The valid tokens of a settle request, its answer, and the permit for its memory.
@@ -52,7 +52,7 @@ impl Unsettled {
         self.taking.is_empty() && self.settling.is_empty() && self.leased.is_empty()
     }
 
-    pub(super) fn sent(&mut self, reply: &Reply) {
+    pub(super) fn sent(&mut self, reply: &TakeReply) {
         let Some(first) = reply.deliveries.first() else { return };
         let leased = self.leased.entry(first.partition).or_default();
         reply.deliveries.iter().for_each(|delivery| leased.insert(delivery.token));
@@ -97,7 +97,7 @@ impl Unsettled {
 async fn end(worker: &Worker, partition: PartitionId, leased: LeasedMessages, cause: Option<(AckToken, usize)>) {
     for tokens in leased.tokens().collect::<Vec<_>>().chunks(REQUEST_OUTCOMES_MAX) {
         let Some((large, bytes)) = cause else {
-            let _or_they_expire = worker.call(partition.get(), Call::Abandon { tokens: tokens.to_vec() }).await;
+            let _or_they_expire = worker.call(partition.get(), Abandon { tokens: tokens.to_vec() }).await;
             continue;
         };
         let reason = format!(

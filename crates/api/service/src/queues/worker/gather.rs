@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::{Deliveries, MESSAGES_MAX, Worker};
 use crate::Result;
 use crate::answer_places::Places;
-use crate::queues::calls::{Call, Reply};
+use crate::queues::calls::{TakeReply, Wait};
 use crate::queues::limits::ANSWER_BYTES;
 use crate::queues::watch::{Seat, Skipped};
 
@@ -24,7 +24,7 @@ const OTHERS_TIMEOUT: Duration = Duration::from_millis(20);
 const TURN_TIMEOUT: Duration = Duration::from_millis(100);
 /// The least time that a request waits for a message in the bucket.
 const BUCKET_WAIT: Duration = Duration::from_millis(500);
-const LOOK: Call = Call::Wait { wait_ms: 0, awaited: None };
+const LOOK: Wait = Wait { wait_ms: 0, awaited: None };
 
 struct Gathering<'a> {
     worker: &'a Worker,
@@ -60,7 +60,7 @@ impl Worker {
     }
 
     async fn look(&self, seat: &Seat, partition: u32) -> Result<()> {
-        self.call(partition, LOOK).await.map(|reply| seat.report(partition, &reply))
+        self.call(partition, LOOK).await.map(|reply| seat.report_ready(partition, reply.ready))
     }
 }
 
@@ -142,7 +142,7 @@ impl Gathering<'_> {
         Ok(())
     }
 
-    async fn take(&mut self, partition: u32, max: usize) -> Result<Reply> {
+    async fn take(&mut self, partition: u32, max: usize) -> Result<TakeReply> {
         let (service, taken) = (&self.worker.service, &mut self.taken);
         let place = service.answer_place(Places::Messages).await?;
         let (mut reply, permit) = self.worker.take(partition, max, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;

@@ -14,7 +14,7 @@ use highwater_types::{Offset, RecordId, Timestamp};
 use tokio::sync::oneshot;
 
 use super::order::Decided;
-use crate::streams::calls::{Added, NewEntry, Refused};
+use crate::streams::{Added, NewEntry, Refused};
 use crate::{ApiError, Result};
 
 /// The most entries with keys whose ids are remembered, for the case that they are repeated after their deletion.

@@ -2,7 +2,7 @@
 
 use highwater_types::{Offset, RecordId, Timestamp};
 
-use crate::streams::calls::{IdChoice, Refused};
+use crate::streams::{IdChoice, Refused};
 
 /// An id that lies further ahead of the clock was chosen by a client. Entries behind it keep the true time as their timestamp.
 const AHEAD_MS_MAX: u64 = 60 * 60 * 1_000;

@@ -15,8 +15,8 @@ use super::batches::{Batches, Slot};
 use super::order::{Decided, Last};
 use super::{Foreign, JOBS_MAX, Job, Work};
 use crate::local_replica::LocalReplica;
-use crate::streams::calls::{LastId, NewEntry, Refused};
 use crate::streams::leader::{ADDED_NOTE, Log, erase};
+use crate::streams::{LastId, NewEntry, Refused};
 use crate::{ApiError, Result, Service, locked};
 
 /// The size at which a batch is closed. A reader of one entry passes over all before it in its batch.

@@ -8,15 +8,17 @@ use highwater_types::{ErrorCode, OffsetRange, RecordId};
 
 use super::{Leader, Log};
 use crate::forward::done_in_part;
-use crate::streams::StreamReply;
-use crate::streams::calls::{References, Removal};
+use crate::streams::calls::{DeleteEntries, DeleteReply};
+use crate::streams::{References, Removal};
 use crate::{ApiError, Result};
 
 impl Leader<'_> {
-    pub(super) async fn delete(&self, ids: &[RecordId], references: References, acks: bool) -> Result<StreamReply> {
+    pub(in crate::streams) async fn delete(&self, call: &DeleteEntries) -> Result<DeleteReply> {
+        let &DeleteEntries { ref ids, references, acks } = call;
+        let _turn = if acks { Some(self.share_group().await) } else { None };
         self.check_visible(ids).await?;
         let acked = if acks {
-            self.ack(ids).await?
+            self.ack_ids(ids).await?
         } else {
             self.queue.confirm_leader().await.map(|()| vec![true; ids.len()])?
         };
@@ -30,7 +32,7 @@ impl Leader<'_> {
                 Err(error) => return Err(done_in_part("some entries are deleted", &error)),
             }
         }
-        Ok(StreamReply { removals, ..StreamReply::default() })
+        Ok(DeleteReply { removals })
     }
 
     /// Fails if an id may be that of an entry behind an open transaction, which would otherwise look missing and then appear.

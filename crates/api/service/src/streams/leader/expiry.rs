@@ -10,8 +10,8 @@ use highwater_types::{ErrorCode, Timestamp};
 
 use super::Leader;
 use crate::local_replica::LocalReplica;
-use crate::streams::StreamReply;
-use crate::streams::calls::Condition;
+use crate::streams::Condition;
+use crate::streams::calls::{Done, Expire};
 use crate::{ApiError, Result, Service};
 
 /// The note with the time of the deletion.
@@ -51,18 +51,19 @@ pub(super) async fn delete(service: &Service, replica: &LocalReplica, now: Times
 
 /// A change of notes, and the answer if it succeeds.
 #[derive(Default)]
-pub(super) struct Plan {
+pub(super) struct Plan<R> {
     /// The keys of the notes that must not have changed since they were read.
     pub(super) rests_on: Vec<Bytes>,
     pub(super) notes: Vec<Note>,
     pub(super) needs_room: bool,
-    pub(super) reply: StreamReply,
+    pub(super) reply: R,
 }
 
 impl Leader<'_> {
-    pub(super) async fn expire(&self, at: Option<Timestamp>, conditions: &[Condition]) -> Result<StreamReply> {
+    pub(in crate::streams) async fn expire(&self, &Expire { at, ref conditions }: &Expire) -> Result<Done> {
         let plan = |notes: &Notes| {
-            let (old, new) = (time_in(notes), at.unwrap_or(Timestamp::MAX));
+            let old = time_in(notes);
+            let new = at.unwrap_or(Timestamp::MAX);
             let holds = |condition: &Condition| match condition {
                 Condition::IsUnset => old.is_none(),
                 Condition::IsSet => old.is_some(),
@@ -70,8 +71,8 @@ impl Leader<'_> {
                 Condition::IsEarlier => new < old.unwrap_or(Timestamp::MAX),
             };
             let is_set = conditions.iter().all(holds);
-            let (rests_on, notes) = (vec![TIME], Vec::from_iter(is_set.then(|| note_of(at))));
-            Ok(Plan { rests_on, notes, reply: StreamReply::counted(is_set), needs_room: false })
+            let notes = Vec::from_iter(is_set.then(|| note_of(at)));
+            Ok(Plan { rests_on: vec![TIME], notes, reply: Done { is_done: is_set }, needs_room: false })
         };
         let reply = self.change_notes(&plan).await?;
         let times = self.service.clock.times();
@@ -88,7 +89,7 @@ impl Leader<'_> {
     }
 
     /// Carries out a plan, and makes it again whenever another change has come between.
-    pub(super) async fn change_notes(&self, plan: &(dyn Fn(&Notes) -> Result<Plan> + Sync)) -> Result<StreamReply> {
+    pub(super) async fn change_notes<R>(&self, plan: &(dyn Fn(&Notes) -> Result<Plan<R>> + Sync)) -> Result<R> {
         for _ in 0..ROUNDS_MAX {
             self.queue.confirm_leader().await?;
             let now = self.replica.handle.notes();

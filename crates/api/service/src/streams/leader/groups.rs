@@ -1,7 +1,7 @@
 //! The calls about the queue groups of a stream.
 
 use highwater_broker::partition::View;
-use highwater_groups::queue::assignment::{Selection, Transfer};
+use highwater_groups::queue::assignment::Selection;
 use highwater_groups::queue::{Assignment, Backoff, Lease, Mark, Outcome, QueueConfig, Stall, Terms, WorkerId};
 use highwater_proto::v1;
 use highwater_types::queue::settings::ATTEMPTS_MAX;
@@ -10,9 +10,12 @@ use highwater_types::{ErrorCode, Offset, RecordId};
 use super::Leader;
 use super::log::PAGE_BYTES;
 use crate::produce::plain::bytes_at_most;
-use crate::queues::{Body, LocalQueue, Proto, Records, Taken, Taking};
-use crate::streams::StreamReply;
-use crate::streams::calls::{GroupState, Span, Take};
+use crate::queues::{Body, LocalQueue, Records, Taken, Taking};
+use crate::streams::calls::{
+    Ack, Claim, ClaimReply, Counted, CreateConsumer, DeleteConsumer, DeleteGroup, Done, Fetch, FetchReply, Flags,
+    ListGroups, ListGroupsReply, ListPending, ListPendingReply, Page, PlaceGroup, Take, WaitForMessage,
+};
+use crate::streams::{GroupState, Span};
 use crate::{ApiError, Result};
 
 /// The length of a lease until it becomes an assignment.
@@ -43,15 +46,10 @@ fn first_config(creator: Option<u64>) -> QueueConfig {
 }
 
 impl Leader<'_> {
-    /// Moves the group, or creates it if there is a `new` one, which names its creator.
-    pub(super) async fn place(
-        &self,
-        after: Option<RecordId>,
-        messages_before: Option<u64>,
-        new: Option<Option<u64>>,
-    ) -> Result<StreamReply> {
+    pub(in crate::streams) async fn place(&self, call: &PlaceGroup) -> Result<Done> {
+        let _turn = if call.creates { None } else { Some(self.own_group().await) };
         self.queue.confirm_leader().await?;
-        let id = match after {
+        let id = match call.after {
             Some(id) => id,
             None => self.log().last_id(false).await?,
         };
@@ -59,13 +57,33 @@ impl Leader<'_> {
             Some(next) => self.log().seek(next).await?,
             None => self.log().offsets().end,
         };
-        let mark = Mark { id, offset, messages_before };
-        let Some(creator) = new else { return self.queue.seek(mark).await.map(|()| StreamReply::default()) };
-        self.queue.create_with_mark(first_config(creator), mark).await.map(StreamReply::counted)
+        let mark = Mark { id, offset, messages_before: call.messages_before };
+        if call.creates {
+            return Ok(Done { is_done: self.queue.create_with_mark(first_config(call.creator), mark).await? });
+        }
+        self.queue.seek(mark).await?;
+        Ok(Done { is_done: true })
     }
 
-    pub(super) async fn take(&self, mut take: Take) -> Result<StreamReply> {
-        let (mark, ids, mut messages) = (self.queue.mark(), self.log().ids, Vec::new());
+    pub(in crate::streams) async fn delete_group(&self, _: &DeleteGroup) -> Result<()> {
+        self.queue.delete().await
+    }
+
+    pub(in crate::streams) async fn wait_for_message(&self, _: &WaitForMessage) -> Result<()> {
+        let ready = async {
+            // The caller learns from its next call why the queue has ended the wait.
+            let _ready_or_ended = self.queue.next_ready().await?.await;
+            Ok(())
+        };
+        self.waiting(ready).await
+    }
+
+    pub(in crate::streams) async fn take(&self, call: &Take) -> Result<Page> {
+        let _turn = self.share_group().await;
+        let mark = self.queue.mark();
+        let ids = self.log().ids;
+        let mut take = *call;
+        let mut messages = Vec::new();
         // A group may have been placed ahead of entries that were added afterwards.
         let is_passed =
             |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && ids.of(record) <= mark.id;
@@ -94,10 +112,7 @@ impl Leader<'_> {
         if !acks.is_empty() {
             self.queue.settle(acks).await?.await?;
         }
-        Ok(StreamReply {
-            records: messages.into_iter().map(|(_, record)| Proto(record)).collect(),
-            ..StreamReply::default()
-        })
+        Ok(self.page_of(messages.into_iter().map(|(_, record)| record)))
     }
 
     /// Leases and reads what was stored before the request, as far as the limits allow.
@@ -151,7 +166,13 @@ impl Leader<'_> {
         ))
     }
 
-    pub(super) async fn ack(&self, ids: &[RecordId]) -> Result<Vec<bool>> {
+    pub(in crate::streams) async fn ack(&self, call: &Ack) -> Result<Flags> {
+        let _turn = self.share_group().await;
+        Ok(Flags { flags: self.ack_ids(&call.ids).await? })
+    }
+
+    /// Returns for each id whether its message was pending.
+    pub(super) async fn ack_ids(&self, ids: &[RecordId]) -> Result<Vec<bool>> {
         let mut results = Vec::with_capacity(ids.len());
         for ids in ids.chunks(highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX) {
             let mut acked = self.queue.assign(Assignment::Ack { ids: ids.to_vec(), inherited: Vec::new() }).await?;
@@ -176,23 +197,27 @@ impl Leader<'_> {
         Ok(results)
     }
 
-    pub(super) async fn transfer(&self, transfer: &Transfer, is_forced: bool) -> Result<StreamReply> {
+    pub(in crate::streams) async fn claim(&self, Claim { transfer, is_forced }: &Claim) -> Result<ClaimReply> {
+        let _turn = self.share_group().await;
         self.queue.confirm_leader().await?;
         let mut forced = Vec::new();
-        if let (Selection::Ids { ids }, true) = (&transfer.selection, is_forced) {
+        if *is_forced && let Selection::Ids { ids } = &transfer.selection {
             for id in ids {
                 forced.extend(self.log().find(*id).await?.map(|offset| (*id, offset)));
             }
         }
-        let (erased, log_start) = (self.replica.handle.erased(), self.replica.log_start());
+        let erased = self.replica.handle.erased();
+        let log_start = self.replica.log_start();
         let moved =
             self.queue.assign(Assignment::Transfer { transfer: transfer.clone(), forced, erased, log_start }).await?;
-        Ok(StreamReply { assigned: moved.messages, next: moved.next, ..StreamReply::default() })
+        Ok(ClaimReply { claimed: moved.messages, next: moved.next })
     }
 
-    /// The count in the answer is that of the offsets which it covers.
-    pub(super) async fn fetch(&self, offsets: &[Offset]) -> Result<StreamReply> {
-        let (mut reader, mut reply, mut bytes) = (Records::within(usize::MAX, ""), StreamReply::default(), 0);
+    pub(in crate::streams) async fn fetch(&self, Fetch { offsets }: &Fetch) -> Result<FetchReply> {
+        let mut reader = Records::within(usize::MAX, "");
+        let mut records = Vec::new();
+        let mut covered = 0;
+        let mut bytes = 0;
         for &offset in offsets {
             let body = match reader.read(self.queue, offset, &[]).await {
                 Err(error) if error.is_unreadable() => {
@@ -203,35 +228,31 @@ impl Leader<'_> {
             };
             let record = body.and_then(Body::into_record);
             bytes += record.as_ref().map_or(0, bytes_at_most);
-            reply.records.extend(record.map(Proto));
-            reply.count += 1;
+            records.extend(record);
+            covered += 1;
             if bytes >= PAGE_BYTES {
                 break;
             }
         }
-        Ok(reply)
+        Ok(FetchReply { covered, page: self.page_of(records) })
     }
 
-    pub(super) async fn groups(&self) -> Result<StreamReply> {
+    pub(in crate::streams) async fn groups(&self, _: &ListGroups) -> Result<ListGroupsReply> {
         let mut groups = Vec::new();
         for queue in self.queue.siblings() {
             match self.list(&queue, Span::from(RecordId::MIN, 0), None, 0).await {
                 Err(error) if error.code == ErrorCode::UnknownGroup => {}
-                reply => groups.extend(reply?.groups),
+                reply => groups.push(reply?.state),
             }
         }
-        Ok(StreamReply { groups, ..StreamReply::default() })
+        Ok(ListGroupsReply { groups })
     }
 
-    pub(super) async fn pending(
-        &self,
-        span: Span,
-        of: Option<WorkerId>,
-        idle_ms_min: u64,
-        has_assignees: bool,
-    ) -> Result<StreamReply> {
-        let mut reply = self.list(self.queue, span, of, idle_ms_min).await?;
-        reply.assignees.retain(|_| has_assignees);
+    pub(in crate::streams) async fn pending(&self, call: &ListPending) -> Result<ListPendingReply> {
+        let mut reply = self.list(self.queue, call.span, call.assignee.clone(), call.idle_ms_min).await?;
+        if !call.has_assignees {
+            reply.assignees.clear();
+        }
         Ok(reply)
     }
 
@@ -241,9 +262,10 @@ impl Leader<'_> {
         span: Span,
         of: Option<WorkerId>,
         idle_ms_min: u64,
-    ) -> Result<StreamReply> {
+    ) -> Result<ListPendingReply> {
         let seen = queue.assignments(span.first..=span.last, span.max, of, idle_ms_min).await?;
-        let (stats, mark) = (seen.stats, queue.mark());
+        let stats = seen.stats;
+        let mark = queue.mark();
         let lag = stats.undelivered();
         let has_read = seen.last.is_some() || seen.next > mark.offset && stats.acked > 0;
         let last = match seen.last {
@@ -266,23 +288,19 @@ impl Leader<'_> {
             },
             lag,
         };
-        Ok(StreamReply {
-            groups: vec![state],
-            assigned: seen.messages,
-            assignees: seen.assignees,
-            ..StreamReply::default()
-        })
+        Ok(ListPendingReply { state, assigned: seen.messages, assignees: seen.assignees })
     }
 
-    pub(super) async fn add_assignee(&self) -> Result<StreamReply> {
+    pub(in crate::streams) async fn create_consumer(&self, _: &CreateConsumer) -> Result<Done> {
         self.queue.confirm_leader().await?;
         let note = Assignment::Assign { to: self.queue.worker.clone(), messages: Vec::new(), last: None };
-        Ok(StreamReply::counted(self.queue.assign(note).await?.results == [true]))
+        Ok(Done { is_done: self.queue.assign(note).await?.results == [true] })
     }
 
-    pub(super) async fn dismiss(&self) -> Result<StreamReply> {
+    pub(in crate::streams) async fn delete_consumer(&self, _: &DeleteConsumer) -> Result<Counted> {
+        let _turn = self.share_group().await;
         self.queue.confirm_leader().await?;
         let acked = self.queue.assign(Assignment::Dismiss { name: self.queue.worker.clone() }).await?;
-        Ok(StreamReply::counted(acked.results.len() as u64))
+        Ok(Counted { count: acked.results.len() as u64 })
     }
 }

@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 
 use crate::produce::plain::bytes_at_most;
 use crate::read::kept_message_of;
-use crate::streams::calls::{Added, Refused, Span};
 use crate::streams::other_topics::{Ids, id_at};
+use crate::streams::{Added, Refused, Span};
 use crate::{ApiError, Result};
 
 /// The size at which an answer ends.

@@ -9,30 +9,12 @@ use tokio::sync::Semaphore;
 use super::{Leader, expiry};
 use crate::local_replica::LocalReplica;
 use crate::queues::LocalQueue;
-use crate::streams::calls::{Interest, Span, Watch};
-use crate::streams::{StreamCall, StreamReply};
+use crate::streams::Span;
+use crate::streams::calls::{FindIdle, Flags, Interest, WaitForAny, WaitForMessage, Watch};
 use crate::{ApiError, Result, Service};
 
 /// The most streams that one call searches at the same time. Each search can occupy a thread.
 const SEARCHES_MAX: usize = 8;
-
-/// Returns for each stream whether it is idle. One that this node does not lead, or that lacks the group, is not.
-pub(super) async fn survey(service: &Service, watches: &[Watch]) -> Result<StreamReply> {
-    let checks: Vec<_> = watches.iter().map(|watch| is_idle(service, watch)).collect();
-    let results = stream::iter(checks).buffered(SEARCHES_MAX).map(|is_idle| is_idle.unwrap_or(false)).collect().await;
-    Ok(StreamReply { results, ..StreamReply::default() })
-}
-
-/// Resolves when the wait for one of the streams has ended. The caller learns the reason from its next read.
-pub(super) async fn wait_for_any(service: &Service, watches: &[Watch]) -> Result<StreamReply> {
-    if watches.is_empty() {
-        return Err(ApiError::new(ErrorCode::Internal, "a wait for several streams names none"));
-    }
-    let searches = Semaphore::new(SEARCHES_MAX);
-    let waits: Vec<_> = watches.iter().map(|watch| Box::pin(wait(service, watch, &searches))).collect();
-    let _ended = select_all(waits).await;
-    Ok(StreamReply::default())
-}
 
 /// Fails unless this node leads the stream.
 fn find(service: &Service, watch: &Watch) -> Result<(LocalReplica, LocalQueue)> {
@@ -62,16 +44,34 @@ async fn is_idle(service: &Service, watch: &Watch) -> Result<bool> {
     }
 }
 
-async fn wait(service: &Service, watch: &Watch, searches: &Semaphore) -> Result<StreamReply> {
+async fn wait(service: &Service, watch: &Watch, searches: &Semaphore) -> Result<()> {
     let (replica, queue) = find(service, watch)?;
     let leader = Leader { service, replica: &replica, queue: &queue };
     match watch.interest {
         Interest::Entries { first } => Box::pin(leader.waiting(leader.log().until_record(first, Some(searches)))).await,
-        Interest::Messages { .. } => leader.answer(&StreamCall::WaitForMessage {}).await,
+        Interest::Messages { .. } => Box::pin(leader.wait_for_message(&WaitForMessage {})).await,
     }
 }
 
 impl Leader<'_> {
+    /// A stream that this node does not lead, or that lacks the group, is not idle.
+    pub(in crate::streams) async fn find_idle(&self, call: &FindIdle) -> Result<Flags> {
+        let checks: Vec<_> = call.watches.iter().map(|watch| is_idle(self.service, watch)).collect();
+        let flags = stream::iter(checks).buffered(SEARCHES_MAX).map(|is_idle| is_idle.unwrap_or(false)).collect().await;
+        Ok(Flags { flags })
+    }
+
+    /// Resolves when the wait for one of the streams has ended. The caller learns the reason from its next read.
+    pub(in crate::streams) async fn wait_for_any(&self, call: &WaitForAny) -> Result<()> {
+        if call.watches.is_empty() {
+            return Err(ApiError::new(ErrorCode::Internal, "a wait for several streams names none"));
+        }
+        let searches = Semaphore::new(SEARCHES_MAX);
+        let waits: Vec<_> = call.watches.iter().map(|watch| Box::pin(wait(self.service, watch, &searches))).collect();
+        let _ended = select_all(waits).await;
+        Ok(())
+    }
+
     async fn ends_before(&self, first: RecordId) -> Result<bool> {
         let (records, _) = self.log().page(Span::from(first, 1)).await?;
         Ok(records.is_empty())

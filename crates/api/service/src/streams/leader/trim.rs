@@ -9,8 +9,8 @@ use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 use super::{Log, erase};
 use crate::local_replica::LocalReplica;
 use crate::queues::LocalQueue;
-use crate::streams::calls::{Keep, References, Trim};
 use crate::streams::turns::Subject;
+use crate::streams::{Keep, References, Trim};
 use crate::{Result, Service};
 
 /// A lazy trim removes multiples of this many entries, so that most additions need no further record.

@@ -18,9 +18,12 @@ use ring::digest::{SHA256, digest};
 
 use super::Leader;
 use super::expiry::{Plan, note_of};
-use crate::streams::StreamReply;
-use crate::streams::calls::{Lock, MemberRange, ValueCall, ValueKind};
+use crate::streams::calls::{
+    CountMembers, Counted, Done, ExtendLock, FindKind, FindKindReply, FindMember, InsertMembers, Members, PopLowest,
+    ReadLock, ReadLockReply, ReleaseLock, RemoveMembers, TakeLock, ValueSize,
+};
 use crate::streams::values::{VALUE_BYTES_MAX, member_bytes};
+use crate::streams::{Lock, MemberRange, ValueKind};
 use crate::{ApiError, Result};
 
 const LOCK: Bytes = Bytes::from_static(b"l");
@@ -28,37 +31,61 @@ const LOCK: Bytes = Bytes::from_static(b"l");
 const UNUSED_MS: u64 = 10 * 60 * 1_000;
 
 impl Leader<'_> {
-    pub(super) async fn value(&self, call: &ValueCall) -> Result<StreamReply> {
-        let (clock, notes) = (&self.service.clock, || self.replica.handle.notes());
-        match call {
-            ValueCall::Kind {} => Ok(StreamReply { kind: kind(&notes(), clock.now()), ..StreamReply::default() }),
-            ValueCall::Count { min, max } => {
-                Ok(StreamReply::counted(members(&notes(), *min).take_while(|(score, _)| score <= max).count() as u64))
-            }
-            ValueCall::Lock { token, ms } => self.change_notes(&|notes| Ok(lock(notes, token, *ms, clock.now()))).await,
-            ValueCall::Unlock { token } => self.change_notes(&|notes| Ok(unlock(notes, token, clock.now()))).await,
-            ValueCall::Insert { members, keeps_scores } => {
-                self.change_notes(&|notes| Ok(insert(notes, members, *keeps_scores))).await
-            }
-            ValueCall::PopLowest { count } => self.change_notes(&|notes| pop_lowest(notes, *count, clock.now())).await,
-            ValueCall::DescribeLock {} => {
-                Ok(StreamReply { lock: held_lock(&notes(), clock.now()), ..StreamReply::default() })
-            }
-            ValueCall::Extend { token, ms, is_added } => {
-                self.change_notes(&|notes| Ok(extend(notes, token, *ms, *is_added, clock.now()))).await
-            }
-            ValueCall::Range(range) => Ok(StreamReply { members: select(&notes(), range)?, ..StreamReply::default() }),
-            ValueCall::Find { member } => {
-                let found = score_at(&notes(), &key_of(member)).map(|score| (score, Bytes::new()));
-                Ok(StreamReply { members: Vec::from_iter(found), ..StreamReply::default() })
-            }
-            ValueCall::Remove { members } => self.change_notes(&|notes| Ok(remove(notes, members, clock.now()))).await,
-            ValueCall::Size {} => {
-                let notes = notes();
-                let bytes = if is_in_use(&notes, clock.now()) { notes.bytes() } else { 0 };
-                Ok(StreamReply::counted(bytes as u64))
-            }
-        }
+    fn now(&self) -> Timestamp {
+        self.service.clock.now()
+    }
+
+    pub(in crate::streams) async fn find_kind(&self, _: &FindKind) -> Result<FindKindReply> {
+        Ok(FindKindReply { kind: kind(&self.replica.handle.notes(), self.now()) })
+    }
+
+    pub(in crate::streams) async fn value_size(&self, _: &ValueSize) -> Result<Counted> {
+        let notes = self.replica.handle.notes();
+        let bytes = if is_in_use(&notes, self.now()) { notes.bytes() } else { 0 };
+        Ok(Counted { count: bytes as u64 })
+    }
+
+    pub(in crate::streams) async fn take_lock(&self, call: &TakeLock) -> Result<Done> {
+        self.change_notes(&|notes| Ok(lock(notes, &call.token, call.ms, self.now()))).await
+    }
+
+    pub(in crate::streams) async fn release_lock(&self, call: &ReleaseLock) -> Result<Done> {
+        self.change_notes(&|notes| Ok(unlock(notes, &call.token, self.now()))).await
+    }
+
+    pub(in crate::streams) async fn extend_lock(&self, call: &ExtendLock) -> Result<Done> {
+        self.change_notes(&|notes| Ok(extend(notes, &call.token, call.ms, call.is_added, self.now()))).await
+    }
+
+    pub(in crate::streams) async fn read_lock(&self, _: &ReadLock) -> Result<ReadLockReply> {
+        Ok(ReadLockReply { lock: held_lock(&self.replica.handle.notes(), self.now()) })
+    }
+
+    pub(in crate::streams) async fn insert_members(&self, call: &InsertMembers) -> Result<Counted> {
+        self.change_notes(&|notes| Ok(insert(notes, &call.members, call.keeps_scores))).await
+    }
+
+    pub(in crate::streams) async fn count_members(&self, call: &CountMembers) -> Result<Counted> {
+        let notes = self.replica.handle.notes();
+        let count = members(&notes, call.min).take_while(|(score, _)| *score <= call.max).count();
+        Ok(Counted { count: count as u64 })
+    }
+
+    pub(in crate::streams) async fn pop_members(&self, call: &PopLowest) -> Result<Members> {
+        self.change_notes(&|notes| pop_lowest(notes, call.count, self.now())).await
+    }
+
+    pub(in crate::streams) async fn select_members(&self, range: &MemberRange) -> Result<Members> {
+        Ok(Members { members: select(&self.replica.handle.notes(), range)? })
+    }
+
+    pub(in crate::streams) async fn find_member(&self, call: &FindMember) -> Result<Members> {
+        let score = score_at(&self.replica.handle.notes(), &key_of(&call.member));
+        Ok(Members { members: Vec::from_iter(score.map(|score| (score, Bytes::new()))) })
+    }
+
+    pub(in crate::streams) async fn remove_members(&self, call: &RemoveMembers) -> Result<Counted> {
+        self.change_notes(&|notes| Ok(remove(notes, &call.members, self.now()))).await
     }
 }
 
@@ -81,14 +108,14 @@ fn held_lock(notes: &Notes, now: Timestamp) -> Option<Lock> {
     Some(Lock { token: note.slice_ref(token), expires_at: (end < Timestamp::MAX).then_some(end) })
 }
 
-fn lock(notes: &Notes, token: &[u8], ms: Option<u64>, now: Timestamp) -> Plan {
+fn lock(notes: &Notes, token: &[u8], ms: Option<u64>, now: Timestamp) -> Plan<Done> {
     if held_lock(notes, now).is_some() {
         return Plan::default();
     }
     hold_until(token, ms.map_or(Timestamp::MAX, |ms| now.plus_ms(ms)))
 }
 
-fn extend(notes: &Notes, token: &[u8], ms: u64, is_added: bool, now: Timestamp) -> Plan {
+fn extend(notes: &Notes, token: &[u8], ms: u64, is_added: bool, now: Timestamp) -> Plan<Done> {
     let Some(lock) = held_lock(notes, now).filter(|lock| lock.token == token) else { return Plan::default() };
     let start = if is_added { lock.expires_at } else { Some(now) };
     // Nothing can be added to a lock without an end.
@@ -97,19 +124,19 @@ fn extend(notes: &Notes, token: &[u8], ms: u64, is_added: bool, now: Timestamp) 
     Plan { needs_room: false, ..hold_until(token, start.plus_ms(ms)) }
 }
 
-fn hold_until(token: &[u8], end: Timestamp) -> Plan {
+fn hold_until(token: &[u8], end: Timestamp) -> Plan<Done> {
     let notes =
         vec![(LOCK, Some([&end.as_ms().to_be_bytes(), token].concat().into())), note_of(Some(end.plus_ms(UNUSED_MS)))];
     // Workers have to go on while a full disk drains, so only a large token needs room.
-    Plan { rests_on: vec![LOCK], notes, needs_room: token.len() > 1_024, reply: StreamReply::counted(true) }
+    Plan { rests_on: vec![LOCK], notes, needs_room: token.len() > 1_024, reply: Done { is_done: true } }
 }
 
-fn unlock(notes: &Notes, token: &[u8], now: Timestamp) -> Plan {
+fn unlock(notes: &Notes, token: &[u8], now: Timestamp) -> Plan<Done> {
     if held_lock(notes, now).is_none_or(|lock| lock.token != token) {
         return Plan::default();
     }
     let notes = vec![(LOCK, None), note_of(Some(now.plus_ms(UNUSED_MS)))];
-    Plan { rests_on: vec![LOCK], notes, needs_room: false, reply: StreamReply::counted(true) }
+    Plan { rests_on: vec![LOCK], notes, needs_room: false, reply: Done { is_done: true } }
 }
 
 fn key_of(member: &[u8]) -> Bytes {
@@ -132,12 +159,12 @@ fn members(notes: &Notes, min: u64) -> impl Iterator<Item = (u64, Bytes)> {
     })
 }
 
-fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan {
+fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan<Counted> {
     let mut scores = BTreeMap::new();
     for (score, member) in members {
         scores.entry(member).and_modify(|first| *first = if keeps_scores { *first } else { *score }).or_insert(*score);
     }
-    let mut plan = Plan { needs_room: true, ..Plan::default() };
+    let mut plan = Plan { needs_room: true, ..Plan::<Counted>::default() };
     for (member, score) in scores {
         let key = key_of(member);
         let old = score_at(notes, &key);
@@ -194,22 +221,21 @@ fn positions_of(range: &MemberRange, count: usize) -> Range<usize> {
     if range.is_reversed { count - end..count - start } else { start..end }
 }
 
-fn pop_lowest(notes: &Notes, count: usize, now: Timestamp) -> Result<Plan> {
+fn pop_lowest(notes: &Notes, count: usize, now: Timestamp) -> Result<Plan<Members>> {
     let lowest = within_limit(members(notes, 0).take(count))?;
-    let plan = removal(&lowest, now);
-    Ok(Plan { reply: StreamReply { members: lowest, ..StreamReply::default() }, ..plan })
+    Ok(removal(&lowest, Members { members: lowest.clone() }, now))
 }
 
-fn remove(notes: &Notes, members: &[Bytes], now: Timestamp) -> Plan {
+fn remove(notes: &Notes, members: &[Bytes], now: Timestamp) -> Plan<Counted> {
     let distinct: BTreeSet<&Bytes> = members.iter().collect();
     let with_score = |member: &Bytes| Some((score_at(notes, &key_of(member))?, member.clone()));
     let found: Vec<_> = distinct.into_iter().filter_map(with_score).collect();
-    removal(&found, now)
+    removal(&found, Counted { count: found.len() as u64 }, now)
 }
 
-/// Returns the plan that removes members of the set, and answers with their number.
-fn removal(members: &[(u64, Bytes)], now: Timestamp) -> Plan {
-    let mut plan = Plan { reply: StreamReply::counted(members.len() as u64), ..Plan::default() };
+/// Returns the plan that removes members of the set.
+fn removal<R: Default>(members: &[(u64, Bytes)], reply: R, now: Timestamp) -> Plan<R> {
+    let mut plan = Plan { reply, ..Plan::default() };
     for (score, member) in members {
         let key = key_of(member);
         plan.notes.push((place_of(*score, member), None));
