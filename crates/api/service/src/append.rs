@@ -62,6 +62,12 @@ pub(crate) struct PendingAppend {
     refusal: Option<Box<ApiError>>,
 }
 
+impl From<AppendTicket> for PendingAppend {
+    fn from(ticket: AppendTicket) -> Self {
+        Self { ticket, stamped_at: None, span: Publishing::default(), refusal: None }
+    }
+}
+
 impl Future for PendingAppend {
     type Output = Result<AppendAck, ApiError>;
 

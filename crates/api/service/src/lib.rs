@@ -22,6 +22,7 @@ mod admin;
 mod answer_places;
 mod answers;
 mod append;
+mod appender;
 mod audit;
 pub mod broadcast;
 mod budgets;

@@ -38,7 +38,7 @@ use self::lanes::{Accepted, Answered, Lane, Lanes};
 pub(crate) use self::plain::PartitionChooser;
 pub(crate) use self::publications::Publications;
 pub use self::publish::{Publish, Published};
-pub(crate) use self::singles::Singles;
+pub(crate) use self::singles::Single;
 pub(crate) use self::succession::{ForwardedStreams, StreamKey};
 use super::Service;
 use super::answers::{Answers, Requests};

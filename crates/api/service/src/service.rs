@@ -118,12 +118,12 @@ pub(crate) struct Shared {
     pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) share_sessions: Arc<crate::share::sessions::Registry>,
-    pub(crate) singles: produce::Singles,
+    pub(crate) singles: crate::appender::Tasks<produce::Single>,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
     pub(crate) messaging: crate::messaging::Messaging,
     pub(crate) mirrors: crate::mirrors::Mirrors,
-    pub(crate) appenders: crate::streams::Appenders,
+    pub(crate) stream_writers: crate::streams::Writers,
     pub(crate) subscriptions: crate::broadcast::Subscriptions,
 }
 
@@ -140,7 +140,7 @@ impl Shared {
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),
             mirrors: crate::mirrors::Mirrors::default(),
-            appenders: Default::default(),
+            stream_writers: Default::default(),
             subscriptions: Default::default(),
             clock: options.clock,
             intake: intake::Intake::of(budgets.whole(Budget::Decompressions).clone()),
@@ -170,7 +170,7 @@ impl Shared {
             transaction_timeout_max: options.transaction_timeout_max,
             own_producers: transactions::OwnProducers::new(budgets.whole(Budget::AckTransactions).total()),
             share_sessions: Arc::default(),
-            singles: produce::Singles::default(),
+            singles: Default::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
             budgets,
         }

@@ -2,7 +2,7 @@
 //! group under names of their own. A name may also stand for a lock or a small sorted set.
 //!
 //! ```text
-//!   Stream ──call, here or over the relay──► Leader ─┬─► appender ──► the partition's writer
+//!   Stream ──call, here or over the relay──► Leader ─┬─► writer ──► the partition
 //!                                                    ├─► the log, for reads and searches by id
 //!                                                    └─► the queue engine: assignments, erasures and notes
 //! ```
@@ -11,7 +11,6 @@
 //!
 //! Never: keeps state beside the partition's. The reasons are in `docs/adr/144`.
 
-mod appender;
 mod calls;
 mod entries;
 mod groups;
@@ -23,6 +22,7 @@ mod survey;
 mod turns;
 mod types;
 mod values;
+mod writer;
 
 use std::sync::Arc;
 
@@ -36,7 +36,6 @@ pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selecti
 pub use highwater_metadata::queue_names::OF_PARTITION;
 pub use highwater_metadata::stream_names::{DATABASES, escape, split_database, unescape};
 
-pub(crate) use self::appender::{Appenders, Foreign};
 pub(crate) use self::calls::register_calls;
 use self::calls::{Action, Enclosed, OnStream, Rules, StreamCall};
 pub use self::entries::{Entries, Limits};
@@ -50,6 +49,7 @@ pub use self::types::{
     Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, Lock, MemberRange, NewEntry, References, Refused,
     Removal, Span, Summary, Trim, ValueKind,
 };
+pub(crate) use self::writer::{Foreign, Writers};
 use crate::queues::{Manner, Worker};
 use crate::{ApiError, Result, Service};
 

@@ -1,7 +1,6 @@
 //! The hosts of this node. A host starts with its first link, or when its queue needs one without any client, and ends when
 //! it has nothing to do, so that an idle queue costs no task.
 
-mod appender;
 mod attached;
 mod consumers;
 mod duplicates;
@@ -12,6 +11,7 @@ mod partition;
 mod queue;
 mod rates;
 mod store;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -74,7 +74,7 @@ impl Leader<'_> {
 
     async fn turn(&self, is_alone: bool) -> Turn<'_> {
         let subject = Subject::Group(self.replica.topic.id, self.queue.group.clone());
-        self.service.appenders.turns.take(subject, is_alone).await
+        self.service.stream_writers.turns.take(subject, is_alone).await
     }
 
     fn log(&self) -> Log<'_> {

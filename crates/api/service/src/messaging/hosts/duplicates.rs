@@ -21,8 +21,8 @@ use highwater_types::batch::Record;
 use highwater_types::{Offset, Timestamp};
 use tokio::time::timeout;
 
-use super::appender::{Appender, Incoming, as_stored};
 use super::attached::Attached;
+use super::writer::{Incoming, LogWriter, as_stored};
 use crate::Result;
 use crate::messaging::protocol::{Stamp, Stored};
 
@@ -41,7 +41,7 @@ pub(super) fn id_of(stamp: &Stamp) -> Bytes {
     BASE64_URL_SAFE_NO_PAD.encode([stamp.id.0, stamp.id.1].map(u64::to_be_bytes).as_flattened()).into()
 }
 
-impl Appender {
+impl LogWriter {
     /// Confirms and removes the publications that the partition has already.
     pub(super) async fn remove_duplicates(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
         self.find_overtaken(incoming, links);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::time::{Sleep, sleep};
 
-use super::appender::Incoming;
 use super::attached::Attached;
+use super::writer::Incoming;
 use crate::messaging::protocol::{LinkId, Notice};
 
 /// The pause between two checks for room.

@@ -6,21 +6,22 @@ use std::task::Poll;
 use highwater_routing::topology::QueueOptions;
 use highwater_types::TopicPartition;
 
-use super::appender::{Appender, Incoming};
 use super::attached::Attached;
 use super::not_here;
+use super::writer::{Incoming, LogWriter};
 use crate::Result;
 use crate::messaging::protocol::{Answer, Notice, QueueStatus, Request};
 use crate::service::Service;
 
 pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Attached) -> Result<()> {
-    let (mut appender, options) = (Appender::open(service, id, None)?, QueueOptions::default());
-    let handle = appender.replica.handle.clone();
+    let mut writer = LogWriter::open(service, id, None)?;
+    let options = QueueOptions::default();
+    let handle = writer.replica.handle.clone();
     let mut leaderships = handle.leaderships();
     loop {
-        let requested = poll_fn(|context| match appender.poll_confirm(context, links) {
+        let requested = poll_fn(|context| match writer.poll_confirm(context, links) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            _ if appender.held_back.poll_due(context).is_ready() => Poll::Ready(Ok(())),
+            _ if writer.held_back.poll_due(context).is_ready() => Poll::Ready(Ok(())),
             _ => links.mailbox.poll_filled(context).map(Ok),
         });
         tokio::select! {
@@ -33,18 +34,19 @@ pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Att
             match request {
                 Request::Publish(publication) => incoming.push(Incoming::new(link, publication, &options)),
                 Request::Call(_) => {
-                    let (ready, published) = (handle.record_count(), handle.written_count());
+                    let ready = handle.record_count();
+                    let published = handle.written_count();
                     let status = QueueStatus { ready, published, ..QueueStatus::default() };
                     links.send(link, Notice::Answer(Answer { status, ..Answer::default() }));
                 }
                 _ => {}
             }
         }
-        appender.select(&mut incoming, links).await?;
-        appender.append(incoming, links).await?;
+        writer.select(&mut incoming, links).await?;
+        writer.append(incoming, links).await?;
         if links.is_empty() {
             return Ok(());
         }
     }
-    poll_fn(|context| appender.poll_confirm(context, links)).await.and(Err(not_here()))
+    poll_fn(|context| writer.poll_confirm(context, links)).await.and(Err(not_here()))
 }

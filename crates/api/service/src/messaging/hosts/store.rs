@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 use self::log::LogStore;
 use self::memory::MemoryStore;
-use super::appender::Incoming;
 use super::attached::Attached;
 use super::not_here;
+use super::writer::Incoming;
 use crate::Result;
 use crate::messaging::QueueStatus;
 use crate::queues::{Body, LocalQueue, Presence, Records, Taken};
@@ -69,7 +69,7 @@ impl Store {
     /// Gives the engine the settings that follow from new options.
     pub(super) async fn configure(&mut self, service: &Service, queue: &Arc<Queue>) -> Result<()> {
         match &self.medium {
-            Medium::Log(log) => log::declare(service, &self.queue, queue, log.appender.replica.partition).await,
+            Medium::Log(log) => log::declare(service, &self.queue, queue, log.writer.replica.partition).await,
             Medium::Memory(_) => self.queue.configure(memory::config_of(queue)).await,
         }
     }
@@ -102,7 +102,7 @@ impl Store {
     /// Resumes the publications that were held back, and leaves those that are to be appended now.
     pub(super) async fn select(&mut self, messages: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
         match &mut self.medium {
-            Medium::Log(log) => log.appender.select(messages, links).await,
+            Medium::Log(log) => log.writer.select(messages, links).await,
             // A queue in memory does not move, so it gets no repetitions.
             Medium::Memory(memory) => memory.resume(links),
         }
@@ -122,7 +122,7 @@ impl Store {
 
     pub(super) async fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
         match &mut self.medium {
-            Medium::Log(log) => log.appender.append(messages, links).await,
+            Medium::Log(log) => log.writer.append(messages, links).await,
             Medium::Memory(memory) => memory.append(messages, links),
         }
     }
@@ -130,7 +130,7 @@ impl Store {
     /// Waits until everything that was appended is confirmed.
     pub(super) async fn until_confirmed(&mut self, links: &Attached) -> Result<()> {
         match &mut self.medium {
-            Medium::Log(log) => poll_fn(|context| log.appender.poll_confirm(context, links)).await,
+            Medium::Log(log) => poll_fn(|context| log.writer.poll_confirm(context, links)).await,
             Medium::Memory(_) => Ok(()),
         }
     }
@@ -147,7 +147,7 @@ impl Store {
             }
         }
         let held_back = match &mut self.medium {
-            Medium::Log(log) => &mut log.appender.held_back,
+            Medium::Log(log) => &mut log.writer.held_back,
             Medium::Memory(memory) => &mut memory.held_back,
         };
         if self.news == before && held_back.poll_due(context).is_pending() {

@@ -25,7 +25,7 @@ pub(super) async fn after_add(service: &Service, replica: &LocalReplica, trim: T
         Keep::Last { count } => Log::of_stream(&replica.handle).length() >= count.saturating_add(LAZY_STEP),
         Keep::From { .. } => true,
     };
-    if is_due && service.appenders.begin_trim(replica.topic.id, trim) {
+    if is_due && service.stream_writers.begin_trim(replica.topic.id, trim) {
         let (replica, node) = (replica.clone(), service.as_node());
         service.shutdown.spawn_background(async move {
             let mut next = Some(trim);
@@ -34,7 +34,7 @@ pub(super) async fn after_add(service: &Service, replica: &LocalReplica, trim: T
                 let is_unfinished = trimmed
                     .and_then(Result::ok)
                     .is_some_and(|count| count > 0 && Some(count + LAZY_STEP) > trim.lazy_max);
-                next = node.appenders.next_trim(replica.topic.id, is_unfinished.then_some(trim));
+                next = node.stream_writers.next_trim(replica.topic.id, is_unfinished.then_some(trim));
             }
         });
     }
@@ -50,7 +50,7 @@ pub(super) async fn trim(service: &Service, replica: &LocalReplica, trim: Trim) 
         Keep::From { id } => (log.seek(id).await?, 0),
     };
     // Other trims choose the same oldest entries. One that spares some may choose others, and so runs alone.
-    let _turn = service.appenders.turns.take(Subject::Trims(replica.topic.id), spares).await;
+    let _turn = service.stream_writers.turns.take(Subject::Trims(replica.topic.id), spares).await;
     let (all, kept) = (OffsetRange::new(log.offsets().start.min(end), end), Kept::of(log));
     let excess = kept.count(all).saturating_sub(length);
     let keeps_nothing = length == 0 && kept.count(OffsetRange::new(end.min(log_end), log_end)) == 0;

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::QueueHost;
 use super::limits::HANDOFF_MS;
-use crate::messaging::hosts::appender::ttl_ms_of;
 use crate::messaging::hosts::consumers::Key;
+use crate::messaging::hosts::writer::ttl_ms_of;
 use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice, Subscription};
 use crate::messaging::reservation::Reservation;
 use crate::queues::Body;

@@ -7,8 +7,8 @@ use highwater_routing::topology::Overflow;
 use super::QueueHost;
 use super::deliver::ROUND_MAX;
 use crate::Result;
-use crate::messaging::hosts::appender::Incoming;
 use crate::messaging::hosts::length::{Length, is_limited};
+use crate::messaging::hosts::writer::Incoming;
 use crate::messaging::protocol::Stored;
 use crate::queues::OVER_LENGTH;
 

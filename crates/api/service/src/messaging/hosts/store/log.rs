@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 use super::News;
 use crate::Result;
-use crate::messaging::hosts::appender::Appender;
 use crate::messaging::hosts::attached::Attached;
 use crate::messaging::hosts::not_here;
+use crate::messaging::hosts::writer::LogWriter;
 use crate::queues::{Declared, LocalQueue};
 use crate::service::Service;
 
@@ -23,7 +23,7 @@ use crate::service::Service;
 const CLAIM_PERIOD: Duration = Duration::from_millis(750);
 
 pub(super) struct LogStore {
-    pub(super) appender: Appender,
+    pub(super) writer: LogWriter,
     ready: Option<oneshot::Receiver<usize>>,
     death: Option<oneshot::Receiver<()>>,
     term_start: Option<(Offset, Instant)>,
@@ -31,13 +31,13 @@ pub(super) struct LogStore {
 
 impl LogStore {
     pub(super) async fn open(service: &Service, queue: &Arc<Queue>, id: TopicPartition) -> Result<(Self, LocalQueue)> {
-        let appender = Appender::open(service, id, Some(Arc::clone(queue)))?;
-        let local = LocalQueue::of_host(appender.replica.handle.clone(), queue.group())?;
+        let writer = LogWriter::open(service, id, Some(Arc::clone(queue)))?;
+        let local = LocalQueue::of_host(writer.replica.handle.clone(), queue.group())?;
         declare(service, &local, queue, id.partition).await?;
         let death = Some(local.next_death().await?);
         // An earlier host may have failed without returning its messages.
         local.end_holds().await?.await?;
-        Ok((Self { appender, ready: None, death, term_start: local.term_start() }, local))
+        Ok((Self { writer, ready: None, death, term_start: local.term_start() }, local))
     }
 
     pub(super) fn inherited(&self, queue: &LocalQueue) -> (Offset, Option<Instant>) {
@@ -61,7 +61,7 @@ impl LogStore {
     }
 
     pub(super) fn poll(&mut self, context: &mut Context<'_>, links: &Attached, news: &mut News) -> Result<()> {
-        let _in_flight = self.appender.poll_confirm(context, links)?;
+        let _in_flight = self.writer.poll_confirm(context, links)?;
         news.may_have_ready |= is_answered(&mut self.ready, context)?;
         news.has_deaths |= is_answered(&mut self.death, context)?;
         Ok(())

@@ -14,10 +14,10 @@ use highwater_types::Offset;
 use highwater_types::shares::MEMORY_IS_SHORT;
 use tokio::time::Instant;
 
-use crate::messaging::hosts::appender::Incoming;
 use crate::messaging::hosts::attached::Attached;
 use crate::messaging::hosts::full_queues::FullQueue;
 use crate::messaging::hosts::held_back::HeldBack;
+use crate::messaging::hosts::writer::Incoming;
 use crate::messaging::protocol::Stored;
 use crate::messaging::{MEMORY_SHARE_BYTES, QUEUE_GROUP};
 use crate::queues::{Declared, LocalQueue, MemoryQueue};

@@ -1,30 +1,32 @@
-//! The task of an appender. It takes all jobs that have arrived, and does not wait for their batches before the next ones.
+//! Gives the entries of one stream their ids. It takes all jobs that have arrived, and does not wait for their batches before
+//! the next ones.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::partition::{Acks, AppendError, AppendTicket, Conditions, IdempotencyKey, Room};
 use highwater_groups::queue::erased::Erasure;
-use highwater_runtime::gather;
-use highwater_types::{ErrorCode, RecordId, Term, Timestamp, TopicId};
+use highwater_types::{ErrorCode, RecordId, Term, Timestamp};
 use ring::digest::{SHA256, digest};
-use tokio::sync::mpsc;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::timeout;
 
 use super::batches::{Batches, Slot};
 use super::order::{Decided, Last};
-use super::{Foreign, JOBS_MAX, Job, Work};
+use super::{Foreign, Job, Work};
+use crate::appender::{Shape, Writer};
 use crate::local_replica::LocalReplica;
 use crate::streams::leader::{ADDED_NOTE, Log, erase};
 use crate::streams::{LastId, NewEntry, Refused};
-use crate::{ApiError, Result, Service, locked};
+use crate::{ApiError, Result, Service};
 
 /// The size at which a batch is closed. A reader of one entry passes over all before it in its batch.
 const BATCH_BYTES: usize = 64 << 10;
 /// What a record takes in a batch beside its value, at most.
 const RECORD_BYTES: usize = 256;
-/// The time without jobs after which the task ends; the second applies while it has the ids of entries with keys.
-const IDLE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(300)];
+/// The time without jobs after which the task ends.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// That time while it has the ids of entries with keys.
+const IDLE_TIMEOUT_WITH_KEYS: Duration = Duration::from_secs(300);
 /// The longest wait for the records in the log to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,7 +38,7 @@ struct Known {
     room: Room,
 }
 
-struct Appender {
+pub(super) struct StreamWriter {
     service: Service,
     known: Option<Known>,
     /// The term and the time of the last batch of another protocol. Its sender waits for it, so it may still be on its way.
@@ -44,42 +46,10 @@ struct Appender {
     batches: Batches,
 }
 
-pub(super) async fn run(service: Service, topic: TopicId, mut jobs: mpsc::Receiver<Job>) {
-    let (mut stop, mut used_at) = (std::pin::pin!(service.shutdown.requested()), service.clock.instant());
-    let (mut idle, mut taken) = (std::pin::pin!(sleep_until(used_at)), Vec::new());
-    let mut appender = Appender { service, known: None, foreign: None, batches: Batches::default() };
-    loop {
-        let is_busy = appender.batches.has_in_flight();
-        tokio::select! {
-            biased;
-            is_stored = appender.batches.settle_oldest(), if is_busy => appender.known.take_if(|_| !is_stored).map_or((), drop),
-            _ = jobs.recv_many(&mut taken, JOBS_MAX) => {
-                gather(&mut jobs, &mut taken, JOBS_MAX).await;
-                appender.work(std::mem::take(&mut taken)).await;
-                used_at = appender.service.clock.instant();
-            }
-            () = &mut idle, if !is_busy => {
-                let [brief, long] = IDLE_TIMEOUTS;
-                let due = used_at + if appender.batches.remembers_keys() { long } else { brief };
-                if due <= idle.deadline() && appender.retire(topic, &jobs) {
-                    return;
-                }
-                let next = due.max(idle.deadline() + brief);
-                idle.as_mut().reset(next);
-            }
-            () = &mut stop, if !is_busy => return,
-        }
-    }
-}
+impl Writer for StreamWriter {
+    type Job = Job;
 
-impl Appender {
-    /// Gives up the queue unless a job is in it, or on its way there.
-    fn retire(&self, topic: TopicId, jobs: &mpsc::Receiver<Job>) -> bool {
-        let mut queues = locked(&self.service.appenders.queues);
-        jobs.sender_strong_count() == 1 && jobs.is_empty() && queues.remove(&topic).is_some()
-    }
-
-    async fn work(&mut self, jobs: Vec<Job>) {
+    async fn write(&mut self, jobs: Vec<Job>) {
         let Some(replica) = jobs.last().map(|job| job.replica.clone()) else { return };
         // One failed attempt to read the end of the log stands for the whole round.
         let mut state = Ok(());
@@ -102,6 +72,27 @@ impl Appender {
         self.submit(&replica, None).await;
     }
 
+    fn has_in_flight(&self) -> bool {
+        self.batches.appender.has_in_flight()
+    }
+
+    async fn answer_oldest(&mut self) {
+        let is_stored = self.batches.answer_oldest().await;
+        if !is_stored {
+            self.known = None;
+        }
+    }
+
+    fn idle_timeout(&self) -> Duration {
+        if self.batches.remembers_keys() { IDLE_TIMEOUT_WITH_KEYS } else { IDLE_TIMEOUT }
+    }
+}
+
+impl StreamWriter {
+    pub(super) fn new(service: Service) -> Self {
+        Self { service, known: None, foreign: None, batches: Batches::default() }
+    }
+
     async fn ensure_known(&mut self, replica: &LocalReplica) -> Result<()> {
         match &self.known {
             Some(known) if known.term == replica.handle.leadership().term => Ok(()),
@@ -113,12 +104,14 @@ impl Appender {
     async fn read_end(&mut self, replica: &LocalReplica) -> Result<RecordId> {
         self.submit(replica, None).await;
         self.known = None;
-        while self.batches.has_in_flight() {
-            self.batches.settle_oldest().await;
+        while self.has_in_flight() {
+            self.answer_oldest().await;
         }
-        let (handle, term) = (&replica.handle, replica.handle.leadership().term);
+        let handle = &replica.handle;
+        let term = handle.leadership().term;
         replica.check_leader()?;
-        let (mut committed, log_end) = (handle.committed(), handle.watermarks().log_end);
+        let mut committed = handle.committed();
+        let log_end = handle.watermarks().log_end;
         let is_committed =
             timeout(COMMIT_TIMEOUT, committed.wait_for(|end| *end >= log_end)).await.is_ok_and(|it| it.is_ok());
         if !is_committed {
@@ -126,18 +119,22 @@ impl Appender {
         }
         let foreign = self.foreign.filter(|(its, _)| *its == term).map(|(_, ms)| RecordId { ms, sequence: u64::MAX });
         let last = Log::of_stream(handle).last_id(true).await?;
-        let (floor, room) =
-            (last.max(foreign.unwrap_or_default()), Room { is_move: false, guard: Some(Default::default()) });
+        let floor = last.max(foreign.unwrap_or_default());
+        let room = Room { is_move: false, guard: Some(Default::default()) };
         self.known = Some(Known { term, last: Last::Known(floor), room });
         Ok(last)
     }
 
     /// Stops at the first entry that fails, so that no later one is stored without it.
     async fn add_all(&mut self, replica: &LocalReplica, entries: &[NewEntry]) -> Vec<Slot> {
-        let (now, log_end) = (self.service.clock.now(), replica.handle.watermarks().log_end);
-        let (bytes_max, mut slots) = (replica.message_bytes_max().min(BATCH_BYTES), Vec::with_capacity(entries.len()));
+        let now = self.service.clock.now();
+        let log_end = replica.handle.watermarks().log_end;
+        let bytes_max = replica.message_bytes_max().min(BATCH_BYTES);
+        let mut slots = Vec::with_capacity(entries.len());
         for entry in entries {
-            if entry.key.is_some() || self.batches.open_bytes() + entry.value.len() + RECORD_BYTES > bytes_max {
+            // A key belongs to a whole batch.
+            let shape = Shape { bytes: entry.value.len() + RECORD_BYTES, is_alone: entry.key.is_some() };
+            if !self.batches.appender.has_room(shape, bytes_max) {
                 self.submit(replica, None).await;
             }
             let decide = |known: &mut Option<Known>| {
@@ -147,9 +144,9 @@ impl Appender {
                 Decided::Undecided => Box::pin(self.read_end(replica)).await.map(|_| decide(&mut self.known)),
                 decided => Ok(decided),
             };
-            let has_room = entry.value.len() + RECORD_BYTES <= replica.message_bytes_max();
+            let has_room = shape.bytes <= replica.message_bytes_max();
             match decided.and_then(|decided| {
-                if has_room { self.batches.add(entry, decided, now) } else { Err(too_large(replica, entry)) }
+                if has_room { self.batches.add(entry, shape, decided, now) } else { Err(too_large(replica, entry)) }
             }) {
                 Ok(slot) => slots.push(slot),
                 Err(error) => {
@@ -169,24 +166,28 @@ impl Appender {
 
     /// Queues the open batch, if there is one.
     async fn submit(&mut self, replica: &LocalReplica, key: Option<&Bytes>) {
+        let Some((bytes, batch)) = self.batches.appender.close() else { return };
         // No idempotency key of another protocol begins with this byte.
         let key = key.and_then(|key| digest(&SHA256, &[b"\xFE", &key[..]].concat()).as_ref().first_chunk().copied());
-        let (service, known) = (&self.service, self.known.as_ref());
-        let submit = |bytes| async move {
-            let Known { term, room, .. } = known.ok_or(AppendError::NotLeader { leader: None })?;
-            let batch = service.intake.check(bytes, replica.message_bytes_max(), None).await?;
-            let (key, room, term) = (key.map(IdempotencyKey::brief), room.clone(), Some(*term));
-            Ok(replica
-                .handle
-                .append_from(Conditions { key, room, term, ..Conditions::default() }, batch, Acks::Quorum, None)
-                .await?)
+        let queued = async {
+            let known = self.known.as_ref().ok_or(AppendError::NotLeader { leader: None })?;
+            let checked = self.service.intake.check(bytes?, replica.message_bytes_max(), None).await?;
+            let conditions = Conditions {
+                key: key.map(IdempotencyKey::brief),
+                room: known.room.clone(),
+                term: Some(known.term),
+                ..Conditions::default()
+            };
+            Ok(replica.handle.append_from(conditions, checked, Acks::Quorum, None).await?.into())
         };
-        self.batches.close(submit).await;
+        let pending = queued.await;
+        self.batches.appender.track(batch, pending);
     }
 
     async fn pass_on(&mut self, replica: &LocalReplica, foreign: Foreign) -> Result<(AppendTicket, Timestamp)> {
         self.submit(replica, None).await;
-        let (now, log_end) = (self.service.clock.now(), replica.handle.watermarks().log_end);
+        let now = self.service.clock.now();
+        let log_end = replica.handle.watermarks().log_end;
         let Known { term, last, .. } = self.known.as_mut().ok_or(AppendError::NotLeader { leader: None })?;
         let Some(ms) = last.stamp(now, log_end) else {
             let text =
@@ -194,13 +195,15 @@ impl Appender {
             return Err(ApiError::new(ErrorCode::InvalidTimestamp, text));
         };
         self.foreign = Some((*term, ms));
-        let (Foreign { batch, conditions, acks, permit }, at) = (foreign, Timestamp::from_ms(ms.cast_signed()));
+        let Foreign { batch, conditions, acks, permit } = foreign;
+        let at = Timestamp::from_ms(ms.cast_signed());
         let conditions = Conditions { term: Some(*term), ..conditions };
         Ok((replica.handle.append_from(conditions, batch.stamped(at), acks, Some(permit)).await?, at))
     }
 
     async fn set_last(&mut self, replica: &LocalReplica, wanted: LastId) -> Result<Option<Refused>> {
-        let (log, LastId { id, entries_added, deleted_id }) = (Log::of_stream(&replica.handle), wanted);
+        let LastId { id, entries_added, deleted_id } = wanted;
+        let log = Log::of_stream(&replica.handle);
         let last = self.read_end(replica).await?;
         let refusals = [
             (id < log.partition.erased().deleted_id(), Refused::BelowDeleted),
@@ -223,7 +226,9 @@ impl Appender {
 }
 
 fn too_large(replica: &LocalReplica, entry: &NewEntry) -> ApiError {
-    let (bytes, max, topic) = (entry.value.len(), replica.message_bytes_max() - RECORD_BYTES, &replica.topic.name);
+    let bytes = entry.value.len();
+    let max = replica.message_bytes_max() - RECORD_BYTES;
+    let topic = &replica.topic.name;
     let text =
         format!("the entry has {bytes} bytes, and topic '{topic}' takes {max}; see its setting max.message.bytes");
     ApiError::new(ErrorCode::BatchTooLarge, text)

@@ -1,19 +1,17 @@
-//! The batches of an appender between their first entry and their outcome, and the places of entries in them.
+//! Tells each entry its id or its refusal once the batches that it depends on have their outcomes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Poll, ready};
 
-use bytes::Bytes;
-use highwater_broker::partition::{AppendError, AppendTicket};
-use highwater_types::batch::{BatchBuilder, Compression};
+use highwater_broker::partition::AppendError;
 use highwater_types::record_id::ID_HEADER;
 use highwater_types::{Offset, RecordId, Timestamp};
 use tokio::sync::oneshot;
 
 use super::order::Decided;
+use crate::append::PendingAppend;
+use crate::appender::{Appender, Record, Shape};
 use crate::streams::{Added, NewEntry, Refused};
 use crate::{ApiError, Result};
 
@@ -31,6 +29,7 @@ enum Stored {
 type Outcome = Arc<OnceLock<Result<Stored>>>;
 
 /// The place of an entry. A refusal depends on the batch before it, whose ids it was judged by.
+#[derive(Debug)]
 pub(super) struct Slot {
     batch: Option<Outcome>,
     index: u32,
@@ -73,7 +72,7 @@ fn id_at(decided: Decided, offset: Offset) -> RecordId {
 type Waiter = (oneshot::Sender<Result<Vec<Slot>>>, Vec<Slot>);
 
 #[derive(Default)]
-struct Batch {
+pub(super) struct Batch {
     outcome: Outcome,
     waiters: Vec<Waiter>,
     /// The id of its only entry, if that has a key.
@@ -82,75 +81,53 @@ struct Batch {
 
 #[derive(Default)]
 pub(super) struct Batches {
-    open: Option<(BatchBuilder, Batch)>,
-    in_flight: VecDeque<(Result<AppendTicket>, Batch)>,
+    pub(super) appender: Appender<Batch, PendingAppend>,
     keyed: BTreeMap<Offset, RecordId>,
 }
 
 impl Batches {
-    pub(super) fn open_bytes(&self) -> usize {
-        self.open.as_ref().map_or(0, |(builder, _)| builder.encoded_bytes())
-    }
-
-    pub(super) fn has_in_flight(&self) -> bool {
-        !self.in_flight.is_empty()
-    }
-
     pub(super) fn remembers_keys(&self) -> bool {
         !self.keyed.is_empty()
     }
 
-    fn newest(&mut self) -> Option<&mut Batch> {
-        self.open.as_mut().map(|(_, batch)| batch).or_else(|| self.in_flight.back_mut().map(|(_, batch)| batch))
-    }
-
     /// Adds an entry to the open batch, unless it was refused.
-    pub(super) fn add(&mut self, entry: &NewEntry, decided: Decided, now: Timestamp) -> Result<Slot> {
+    pub(super) fn add(&mut self, entry: &NewEntry, shape: Shape, decided: Decided, now: Timestamp) -> Result<Slot> {
         let (timestamp, id) = match decided {
             Decided::Stamp(ms) => (Timestamp::from_ms(ms.cast_signed()), None),
             Decided::Chosen(id) => (now, Some(id.header_value(now))),
-            _ => return Ok(Slot { batch: self.newest().map(|batch| Arc::clone(&batch.outcome)), index: 0, decided }),
+            _ => {
+                return Ok(Slot {
+                    batch: self.appender.newest().map(|batch| Arc::clone(&batch.outcome)),
+                    index: 0,
+                    decided,
+                });
+            }
         };
         let own = entry.header.as_ref().map(|(name, value)| (&**name, Some(&value[..])));
-        let headers = [own, id.as_ref().map(|id| (ID_HEADER, Some(id.as_bytes())))];
-        let (builder, batch) =
-            self.open.get_or_insert_with(|| (BatchBuilder::new(Compression::None), Batch::default()));
-        let index = match headers {
-            [Some(own), Some(id)] => builder.append(timestamp, None, Some(&entry.value), &[own, id]),
-            [one, other] => builder.append(timestamp, None, Some(&entry.value), one.or(other).as_slice()),
+        let of_id = id.as_ref().map(|id| (ID_HEADER, Some(id.as_bytes())));
+        let headers: &[_] = match (own, of_id) {
+            (Some(own), Some(of_id)) => &[own, of_id],
+            (Some(only), None) | (None, Some(only)) => &[only],
+            (None, None) => &[],
         };
+        let (index, batch) =
+            self.appender.add(shape, &Record { timestamp, key: None, value: Some(&entry.value), headers })?;
         batch.keyed = entry.key.as_ref().map(|_| decided);
-        Ok(Slot { batch: Some(Arc::clone(&batch.outcome)), index: index?, decided })
+        Ok(Slot { batch: Some(Arc::clone(&batch.outcome)), index, decided })
     }
 
     /// Answers a request when all batches so far have their outcomes.
     pub(super) fn answer_after_all(&mut self, waiter: Waiter) {
-        match self.newest() {
+        match self.appender.newest() {
             Some(batch) => batch.waiters.push(waiter),
             None => drop(waiter.0.send(Ok(waiter.1))),
         }
     }
 
-    /// Closes the open batch, and has `submit` queue it.
-    pub(super) async fn close<F: Future<Output = Result<AppendTicket>>>(&mut self, submit: impl FnOnce(Bytes) -> F) {
-        if let Some((builder, batch)) = self.open.take() {
-            let ticket = match builder.finish() {
-                Ok(bytes) => submit(bytes).await,
-                Err(error) => Err(error.into()),
-            };
-            self.in_flight.push_back((ticket, batch));
-        }
-    }
-
     /// Waits for the outcome of the oldest batch, and returns whether it was stored. Cancel-safe.
-    pub(super) async fn settle_oldest(&mut self) -> bool {
-        let acked = poll_fn(|context| match self.in_flight.front_mut() {
-            Some((Ok(ticket), _)) => Poll::Ready(ready!(Pin::new(ticket).poll(context)).map_err(ApiError::from)),
-            Some((Err(error), _)) => Poll::Ready(Err(error.clone())),
-            None => Poll::Pending,
-        });
-        let acked = acked.await;
-        let Some((_, Batch { outcome, waiters, keyed })) = self.in_flight.pop_front() else { return true };
+    pub(super) async fn answer_oldest(&mut self) -> bool {
+        let oldest = poll_fn(|context| self.appender.poll_outcome(context)).await;
+        let Some((Batch { outcome, waiters, keyed }, acked)) = oldest else { return true };
         let stored = acked.map(|ack| match (ack.base_offset.unwrap_or_default(), ack.duplicate) {
             (offset, true) => Stored::Earlier(offset, self.keyed.get(&offset).copied()),
             (offset, false) => Stored::At(offset),

@@ -16,34 +16,35 @@ use std::sync::{Arc, Mutex};
 use highwater_broker::partition::{Acks, AppendTicket, Conditions};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::ValidBatch;
-use highwater_types::{PartitionId, Timestamp, TopicId, TopicPartition};
-use tokio::sync::{mpsc, oneshot};
+use highwater_types::{Timestamp, TopicId};
+use tokio::sync::oneshot;
 
 use self::batches::Slot;
+use self::task::StreamWriter;
 use super::calls::Additions;
 use super::leader::Log;
 use super::turns::Turns;
 use super::{Added, LastId, Refused, Trim};
+use crate::appender::{Task, Tasks};
 use crate::local_replica::LocalReplica;
 use crate::{ApiError, Result, Service, locked};
 
-/// The capacity of a task's queue, and the most jobs of one round.
-const JOBS_MAX: usize = 256;
-
 /// The tasks of this node, the streams that it trims in the background, and the turns of its calls.
 #[derive(Debug, Default)]
-pub(crate) struct Appenders {
-    queues: Mutex<BTreeMap<TopicId, mpsc::Sender<Job>>>,
+pub(crate) struct Writers {
+    tasks: Tasks<Job>,
     /// Each with the trim that an addition has asked for since.
     trimming: Mutex<BTreeMap<TopicId, Option<Trim>>>,
     pub(super) turns: Turns,
 }
 
+#[derive(Debug)]
 struct Job {
     replica: LocalReplica,
     work: Work,
 }
 
+#[derive(Debug)]
 enum Work {
     Entries(Arc<Additions>, oneshot::Sender<Result<Vec<Slot>>>),
     Foreign(Box<Foreign>, oneshot::Sender<Result<(AppendTicket, Timestamp)>>),
@@ -51,6 +52,7 @@ enum Work {
 }
 
 /// A batch of another protocol.
+#[derive(Debug)]
 pub(crate) struct Foreign {
     pub(crate) batch: ValidBatch,
     pub(crate) conditions: Conditions,
@@ -58,7 +60,7 @@ pub(crate) struct Foreign {
     pub(crate) permit: BytePermit,
 }
 
-impl Appenders {
+impl Writers {
     /// Returns whether the caller has to trim the stream, because nobody else does.
     pub(super) fn begin_trim(&self, topic: TopicId, trim: Trim) -> bool {
         locked(&self.trimming).entry(topic).and_modify(|asked| *asked = Some(trim)).or_default().is_none()
@@ -80,7 +82,7 @@ impl Service {
         replica: &LocalReplica,
         additions: Arc<Additions>,
     ) -> Result<(Vec<Added>, Option<ApiError>)> {
-        let slots = self.ask_appender(replica, |reply| Work::Entries(additions, reply)).await?;
+        let slots = self.ask_writer(replica, |reply| Work::Entries(additions, reply)).await?;
         let mut added = Vec::with_capacity(slots.len());
         for (index, slot) in slots.iter().enumerate() {
             match slot.outcome() {
@@ -101,37 +103,25 @@ impl Service {
         replica: &LocalReplica,
         foreign: Foreign,
     ) -> Result<(AppendTicket, Timestamp)> {
-        self.ask_appender(replica, |reply| Work::Foreign(Box::new(foreign), reply)).await
+        self.ask_writer(replica, |reply| Work::Foreign(Box::new(foreign), reply)).await
     }
 
     pub(super) async fn set_last_id(&self, replica: &LocalReplica, last: LastId) -> Result<Option<Refused>> {
-        self.ask_appender(replica, |reply| Work::SetLast(last, reply)).await
+        self.ask_writer(replica, |reply| Work::SetLast(last, reply)).await
     }
 
-    async fn ask_appender<T>(
+    async fn ask_writer<T>(
         &self,
         replica: &LocalReplica,
         work: impl FnOnce(oneshot::Sender<Result<T>>) -> Work,
     ) -> Result<T> {
         replica.check_writable()?;
-        let ((reply, answer), topic) = (oneshot::channel(), replica.topic.id);
-        let mut job = Job { replica: replica.clone(), work: work(reply) };
-        // The task closes its queue when it has been idle.
-        while let Err(mpsc::error::SendError(returned)) = self.appender_of(topic).send(job).await {
-            job = returned;
-        }
+        let (reply, answer) = oneshot::channel();
+        let start = |task: Task<Job>| {
+            let run = task.run(self.as_node(), StreamWriter::new(self.as_node()));
+            self.shutdown.spawn(self.router.scope_of(replica.id()).run(run));
+        };
+        self.stream_writers.tasks.send(replica.id(), Job { replica: replica.clone(), work: work(reply) }, start).await;
         answer.await.map_err(|_| highwater_broker::partition::AppendError::OutcomeUnknown)?
-    }
-
-    fn appender_of(&self, topic: TopicId) -> mpsc::Sender<Job> {
-        let mut queues = locked(&self.appenders.queues);
-        if let Some(queue) = queues.get(&topic).filter(|queue| !queue.is_closed()) {
-            return queue.clone();
-        }
-        let (queue, jobs) = mpsc::channel(JOBS_MAX);
-        let scope = self.router.scope_of(TopicPartition { topic, partition: PartitionId::new(0) });
-        self.shutdown.spawn(scope.run(task::run(self.as_node(), topic, jobs)));
-        queues.insert(topic, queue.clone());
-        queue
     }
 }

@@ -3,9 +3,8 @@
 //! Invariant: no publication overtakes one of its link that has found the disk full and is tried again.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
@@ -15,8 +14,6 @@ use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
-use highwater_runtime::admission::ByteBudget;
-use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicPartition};
 
@@ -25,6 +22,7 @@ use super::duplicates::{PUBLICATION, id_of};
 use super::held_back::HeldBack;
 use super::not_here;
 use crate::append::{AppendOptions, PendingAppend, Room};
+use crate::appender::{Appender, Fill, Record, Shape};
 use crate::forward::is_elsewhere;
 use crate::local_replica::LocalReplica;
 use crate::messaging::protocol::{LinkId, Publication, Stored, WhenFull};
@@ -125,14 +123,14 @@ impl Incoming {
     }
 }
 
-pub(super) struct Appender {
+pub(super) struct LogWriter {
     service: Service,
     pub(super) replica: LocalReplica,
     /// The queue that the messages are for, unless they are for the topic itself.
     queue: Option<Arc<Queue>>,
     /// The latest death among the dead letters that have come as repetitions.
     pub(super) repeated_until: Option<Timestamp>,
-    in_flight: VecDeque<(PendingAppend, Vec<Incoming>)>,
+    appender: Appender<Vec<Incoming>, PendingAppend>,
     pub(super) held_back: HeldBack,
     /// Keeps the batches of publishers in order at a full disk.
     guard: ProposalGuard,
@@ -140,15 +138,23 @@ pub(super) struct Appender {
     move_guards: BTreeMap<LinkId, ProposalGuard>,
 }
 
-impl Appender {
+impl LogWriter {
     /// Fails unless this node leads the partition.
     pub(super) fn open(service: &Service, id: TopicPartition, queue: Option<Arc<Queue>>) -> Result<Self> {
         let topic = service.router.image().topic_by_id(id.topic).cloned().ok_or_else(not_here)?;
         let handle = service.router.open_partition(id).ok_or_else(not_here)?;
         let replica = LocalReplica { topic, partition: id.partition, handle };
         replica.check_leader()?;
-        let (repeated_until, in_flight, held_back, guard, move_guards) = Default::default();
-        Ok(Self { service: service.clone(), replica, queue, repeated_until, in_flight, held_back, guard, move_guards })
+        Ok(Self {
+            service: service.clone(),
+            replica,
+            queue,
+            repeated_until: None,
+            appender: Appender::default(),
+            held_back: HeldBack::default(),
+            guard: ProposalGuard::default(),
+            move_guards: BTreeMap::new(),
+        })
     }
 
     /// Returns whether the routing key becomes the key of the record, as it does everywhere but in a queue.
@@ -181,13 +187,14 @@ impl Appender {
         let mut rest = incoming.into_iter();
         while let Some(first) = rest.as_slice().first() {
             let room = self.room_for(first);
+            let fill = self.next_batch(rest.as_slice());
+            // A channel's permit covers a message once, for all its queues. The partition returns this one by itself, so hosts
+            // cannot wait for each other.
             let memory = links.copies_of(first.link);
-            let (count, bytes) = self.next_batch(rest.as_slice());
-            let batch: Vec<Incoming> = rest.by_ref().take(count).collect();
-            match self.queue(&batch, bytes, room, memory).await {
-                Ok(pending) => self.in_flight.push_back((pending, batch)),
-                Err(error) => self.answer(batch, Err(error), links)?,
-            }
+            let permit = memory.acquire(fill.bytes.min(memory.total())).await?;
+            self.appender.reserve(fill.bytes);
+            self.encode(rest.by_ref().take(fill.count), links)?;
+            self.send(AppendOptions::of_queue(permit, room), links).await?;
         }
         Ok(())
     }
@@ -201,61 +208,57 @@ impl Appender {
         Room { is_move: true, guard: Some(self.move_guards.entry(link).or_default().clone()) }
     }
 
-    /// Returns the number of messages for the next batch, and about their size. A message that the topic may refuse gets a
-    /// batch of its own, and so do the messages of each mover.
-    fn next_batch(&self, messages: &[Incoming]) -> (usize, usize) {
+    /// Returns how many of these messages go into the next batch. Those of each mover get batches of their own.
+    fn next_batch(&self, messages: &[Incoming]) -> Fill {
         // A record has the headers of its message twice, and once as text.
         let bytes_max = BATCH_BYTES.min(self.replica.message_bytes_max() / 8);
-        let needs_key = self.replica.topic.settings.is_compacted();
-        let (mut count, mut bytes) = (0, 0);
         let mover = messages.first().and_then(Incoming::mover);
-        for message in
-            messages.iter().take_while(|one| one.mover() == mover).map(|incoming| &incoming.publication.message)
-        {
-            let size = if needs_key && message.routing_key.is_empty() { bytes_max } else { message.size() };
-            if count > 0 && bytes + size > bytes_max {
-                break;
-            }
-            (count, bytes) = (count + 1, bytes + size);
-        }
-        (count, bytes)
+        let shapes = messages.iter().take_while(|one| one.mover() == mover).map(|one| self.shape_of(one));
+        Fill::of_first(shapes, bytes_max)
     }
 
-    async fn queue(
-        &mut self,
-        batch: &[Incoming],
-        bytes: usize,
-        room: Room,
-        memory: &ByteBudget,
-    ) -> Result<PendingAppend> {
-        // A channel's permit covers a message once, for all its queues. The partition returns this one by itself, so hosts
-        // cannot wait for each other.
-        let permit = memory.acquire(bytes.min(memory.total())).await?;
-        let options = AppendOptions::of_queue(permit, room);
-        self.replica.append(&self.service, self.encode(batch, bytes)?, options).await
+    fn shape_of(&self, incoming: &Incoming) -> Shape {
+        let message = &incoming.publication.message;
+        Shape::in_topic(&self.replica.topic, message.size(), !message.routing_key.is_empty())
     }
 
-    fn encode(&self, batch: &[Incoming], bytes: usize) -> Result<Bytes, BatchError> {
-        let (mut builder, now) = (BatchBuilder::with_capacity(Compression::None, bytes), self.service.clock.now());
-        let (mut found, mut headers) = (Vec::new(), Vec::new());
+    /// Adds publications to the open batch, and refuses those that no record can hold.
+    fn encode(&mut self, batch: impl Iterator<Item = Incoming>, links: &Attached) -> Result<()> {
+        let now = self.service.clock.now();
         let level = self.replica.handle.replica().feature_level();
+        let mut found = Vec::new();
+        let mut headers = Vec::new();
         for incoming in batch {
             let message = &incoming.publication.message;
             as_stored(message, self.has_keys()).record_headers(&mut found);
             incoming.own_headers(now, self.replica.topic.name.as_str(), self.queue.as_deref(), level, &mut found);
             headers.clear();
             headers.extend(found.drain(..).map(|(name, value)| (name, Some(value))));
-            let key = Some(message.routing_key.as_bytes()).filter(|key| self.has_keys() && !key.is_empty());
-            builder.append(now, key, Some(&message.body), &headers)?;
+            let has_key = self.has_keys() && !message.routing_key.is_empty();
+            let key = has_key.then_some(message.routing_key.as_bytes());
+            let record = Record { timestamp: now, key, value: Some(&message.body), headers: &headers };
+            match self.appender.add(self.shape_of(&incoming), &record) {
+                Ok((_, publications)) => publications.push(incoming),
+                Err(error) => self.answer(vec![incoming], Err(error), links)?,
+            }
         }
-        builder.finish()
+        Ok(())
+    }
+
+    /// Queues the open batch at the partition. An error that ends the host does so before a later batch can overtake this one.
+    async fn send(&mut self, options: AppendOptions, links: &Attached) -> Result<()> {
+        let Some((batch, publications)) = self.appender.close() else { return Ok(()) };
+        let queued = async { self.replica.append(&self.service, batch?, options).await };
+        match queued.await {
+            Ok(pending) => self.appender.track(publications, Ok(pending)),
+            Err(error) => self.answer(publications, Err(error), links)?,
+        }
+        Ok(())
     }
 
     /// Confirms the batches that are decided. Is ready when none is in flight.
     pub(super) fn poll_confirm(&mut self, context: &mut Context<'_>, links: &Attached) -> Poll<Result<()>> {
-        while let Some((pending, _)) = self.in_flight.front_mut() {
-            let result = ready!(Pin::new(pending).poll(context));
-            let batch = self.in_flight.pop_front().map(|(_, batch)| batch).unwrap_or_default();
+        while let Some((batch, result)) = ready!(self.appender.poll_outcome(context)) {
             self.answer(batch, result.map(drop), links)?;
         }
         Poll::Ready(Ok(()))
