@@ -36,7 +36,7 @@ const EXEMPT: [&str; 12] = [
     "crates/logic/routing/src/topology/policy/pattern.rs",
     // These read the node's own settings.
     "crates/apps/server/src/config/layer.rs",
-    "crates/api/service/src/login/certificates.rs",
+    "crates/api/core/src/login/certificates.rs",
 ];
 
 fn faults_of(source: &str) -> Vec<String> {

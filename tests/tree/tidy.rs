@@ -44,13 +44,6 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "service",
-        &[
-            "types", "json", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto",
-            "broker",
-        ],
-    ),
-    (
         "server",
         &[
             "types", "notation", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "schemas",
@@ -66,11 +59,47 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// The crates of the service, with those of them that each may depend on.
+const SUBJECTS: &[(&str, &[&str])] = &[
+    ("api-core", &[]),
+    ("api-topology", &["api-core"]),
+    ("api-relay", &["api-core"]),
+    ("api-log", &["api-core", "api-topology"]),
+    ("api-queues", &["api-core", "api-topology", "api-relay", "api-log"]),
+    ("api-groups", &["api-core", "api-log", "api-queues"]),
+    ("api-amqp", &["api-core", "api-topology", "api-relay", "api-log", "api-queues"]),
+    ("api-sqs", &["api-core", "api-topology", "api-log", "api-queues"]),
+    ("api-redis", &["api-core", "api-relay", "api-log", "api-queues"]),
+    ("api-mirrors", &["api-core", "api-log", "api-queues", "api-groups"]),
+    (
+        "service",
+        &[
+            "api-core",
+            "api-topology",
+            "api-relay",
+            "api-log",
+            "api-queues",
+            "api-groups",
+            "api-amqp",
+            "api-sqs",
+            "api-redis",
+            "api-mirrors",
+        ],
+    ),
+];
+
+/// What else a crate of the service may depend on.
+const BELOW_SERVICE: &[&str] = &[
+    "types", "json", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto",
+    "broker",
+];
+
 /// The crates that a synchronous crate must not depend on.
 const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-util", "tonic", "openraft"];
 const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", "groups"];
 
-/// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
+/// What a front may depend on. A crate that no table above lists is a front, and only `server` may use it. No subject is
+/// among these, so the permission check in `service` is the only entrance.
 const OF_FRONTS: &[&str] = &[
     "types",
     "json",
@@ -91,6 +120,8 @@ const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";
 
 /// The maximum number of lines in a file, without its test module.
 const FILE_LINES_MAX: usize = 500;
+/// The maximum number of lines in the `src` of a crate under `crates/api`.
+const SUBJECT_LINES_MAX: usize = 12_000;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are a member of the workspace").to_owned()
@@ -128,6 +159,7 @@ fn table(manifest: &str, name: &str) -> Vec<String> {
         .collect()
 }
 
+/// Returns the manifests, each with the name of its package without `highwater-`.
 fn manifests() -> Vec<(String, String)> {
     let inside =
         |folder: PathBuf| std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
@@ -137,7 +169,8 @@ fn manifests() -> Vec<(String, String)> {
         .filter(|folder| !folder.ends_with("test-features"))
         .map(|folder| {
             let text = std::fs::read_to_string(folder.join("Cargo.toml")).expect("every crate has a manifest");
-            (folder.file_name().expect("a name").to_string_lossy().into_owned(), text)
+            let name = text.lines().find_map(|line| line.strip_prefix("name = \"highwater-")?.strip_suffix('"'));
+            (name.expect("every package has a name").to_owned(), text)
         })
         .collect()
 }
@@ -145,8 +178,11 @@ fn manifests() -> Vec<(String, String)> {
 #[test]
 fn crates_use_only_what_the_arrows_allow() {
     for (name, manifest) in manifests() {
-        let arrows = |of: &str| ARROWS.iter().find(|(from, _)| *from == of).map(|(_, to)| *to);
-        let allowed = arrows(&name).unwrap_or(OF_FRONTS);
+        let arrows = |of: &str| ARROWS.iter().chain(SUBJECTS).find(|(from, _)| *from == of).map(|(_, to)| *to);
+        let mut allowed = arrows(&name).unwrap_or(OF_FRONTS).to_vec();
+        if SUBJECTS.iter().any(|(subject, _)| *subject == name) {
+            allowed.extend(BELOW_SERVICE);
+        }
         for used in table(&manifest, "dependencies") {
             let Some(used) = used.strip_prefix("highwater-") else { continue };
             assert!(
@@ -175,45 +211,40 @@ fn only_the_replication_names_openraft() {
     assert_eq!(users, ["replication"], "openraft may change with each release, so one crate adapts to it");
 }
 
-/// Returns the files of the service that have one of these texts, without comments, spaces and tests.
-fn in_service(texts: &[&str]) -> Vec<String> {
-    let has_one = |source: &str| {
-        let lines =
-            source.lines().take_while(|line| *line != "mod tests {").filter(|line| !line.trim().starts_with("//"));
-        let code = lines.flat_map(str::split_whitespace).collect::<String>().replace("topology().queues()", "");
-        texts.iter().any(|text| code.contains(text))
+/// The engine's handle is a public method of a partition, so the compiler cannot keep it from the other subjects.
+#[test]
+fn there_is_one_way_to_the_queue_engine_and_one_way_to_lease() {
+    let users_of = |texts: &[&str]| {
+        let mut files = api_sources();
+        files.retain(|_, source| {
+            let code: String = source.split("\nmod tests {").take(1).flat_map(str::split_whitespace).collect();
+            texts.iter().any(|text| code.contains(text))
+        });
+        Vec::from_iter(files.into_keys())
     };
-    let found = sources().into_iter().filter(|(name, text)| !name.contains("tests") && has_one(text));
-    found.filter_map(|(name, _)| Some(name.strip_prefix("crates/api/service/src/")?.to_owned())).collect()
+    let users = users_of(&["handle.queues()", "partition.queues()", "QueueHandle", "LeaseTable"]);
+    let is_of_queues = |name: &String| name.starts_with("crates/api/queues/");
+    assert!(!users.is_empty() && users.iter().all(is_of_queues), "use LocalQueue or Worker: {users:?}");
+    assert_eq!(users_of(&["Command::Acquire"]), ["crates/api/queues/src/local/take.rs"]);
+}
+
+/// Returns the files of the libraries under `crates/api`.
+fn api_sources() -> BTreeMap<String, String> {
+    let mut files = sources();
+    files.retain(|name, _| name.starts_with("crates/api/") && name.split('/').nth(3) == Some("src"));
+    files
 }
 
 #[test]
-fn only_the_queue_interface_has_the_handle_of_the_engine() {
-    let users = in_service(&["handle.queues()", "partition.queues()", ").queues()", "QueueHandle", "LeaseTable"]);
-    assert!(
-        !users.is_empty() && users.iter().all(|name| name.starts_with("queues/")),
-        "use LocalQueue or Worker: {users:?}"
-    );
-    assert_eq!(in_service(&["Command::Acquire"]), ["queues/local/take.rs"], "there is one way to lease");
-}
-
-#[test]
-fn the_service_has_no_names_of_amazon_or_rabbitmq() {
-    let users =
-        in_service(&["arn:aws", "AWS.", "InvalidParameter", "VisibilityTimeout", "rabbit", "\"basic.", "\"x-stream"]);
-    assert!(users.is_empty(), "these belong into a front: {users:?}");
-}
-
-#[test]
-fn no_code_below_the_fronts_names_redis() {
-    let is_below =
-        |name: &str| ["api", "base", "engine", "logic"].iter().any(|it| name.starts_with(&format!("crates/{it}/")));
-    // The kinds of queues are named after their protocols.
-    let found = sources().into_iter().filter(|(name, text)| {
-        let text = text.replace("REDIS_KIND: &str = \"redis\"", "").replace("REDIS_KIND", "");
-        is_below(name) && text.to_lowercase().split(|it: char| !it.is_alphabetic()).any(|word| word == "redis")
-    });
-    assert_eq!(found.map(|(name, _)| name).collect::<Vec<_>>(), [""; 0]);
+fn no_subject_of_the_service_is_large() {
+    let mut lines = BTreeMap::<String, usize>::new();
+    for (name, text) in api_sources() {
+        let subject = name.split('/').nth(2).expect("the folder of a crate");
+        *lines.entry(subject.to_owned()).or_default() += text.lines().count();
+    }
+    assert!(lines.len() > SUBJECTS.len(), "the crates were not found: {lines:?}");
+    lines.retain(|_, count| *count > SUBJECT_LINES_MAX);
+    assert!(lines.is_empty(), "the limit is {SUBJECT_LINES_MAX} lines; give a part a crate of its own: {lines:?}");
 }
 
 #[test]

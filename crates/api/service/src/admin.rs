@@ -1,10 +1,15 @@
 //! Describes topics for operators. Their requests about the cluster and its nodes are in `cluster`.
 
+mod audit_topic;
 mod cluster;
 mod describe;
 mod open_transactions;
 mod queue_health;
+mod queue_setup;
+mod test_clock;
 
+use highwater_api_core::error::Result;
+use highwater_api_log::topics::{TopicSetting, partitions_of};
 use highwater_broker::cluster_description::Replicas;
 use highwater_metadata::settings::Unit;
 use highwater_metadata::{Access, Topic};
@@ -12,11 +17,9 @@ use highwater_proto::v1;
 use highwater_types::{Operation, TopicName};
 
 use self::describe::topic_of;
-use super::Service;
-use super::error::Result;
-use super::topics::{TopicSetting, partitions_of};
+use crate::AdminService;
 
-impl Service {
+impl AdminService {
     /// Lists all topics that the client may see.
     pub(crate) async fn list_topics(&self, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse> {
         let replicas = self.cluster_description.measured_replicas(None).await;

@@ -36,6 +36,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::answer_places::Places;
 use highwater_metadata::Access;
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::clock::Clock;
@@ -44,28 +45,27 @@ use highwater_types::{Operation, ResourceKind};
 pub use self::append::{Append, LogStart, PendingBatch, Queued, Received, StoredBatch};
 pub use self::classic_groups::LeftMembers;
 pub use self::classic_offsets::{GroupCommit, GroupFetch, GroupOffset, GroupOffsets, InTransaction, OffsetTopics};
-pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
 pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
-use crate::answer_places::Places;
-use crate::service::Service;
-use crate::{Budget, Waiting};
+use crate::{AdminService, Budget, Waiting};
+use highwater_api_core::Service;
 
 /// Usual requests stay below this, so they never wait behind large ones.
 const UNCOUNTED_DECODED_BYTES_MAX: usize = 256 << 10;
 
-/// An argument as a front has decoded it, or what is wrong with it. The operation returns that error only after it has
-/// checked the permission, so that a client without it is always refused as such, and the audit records the attempt.
-pub type Decoded<T> = crate::Result<T>;
-
 /// The client of one request, which [`Session::request`](crate::Session::request) returns. It knows the user, the
 /// address, the protocol and the listener. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Client(Service);
+pub struct Client(AdminService);
 
 impl Client {
-    pub(crate) const fn new(service: Service) -> Self {
-        Self(service)
+    pub(crate) fn new(service: Service) -> Self {
+        Self(service.into())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn service(&self) -> &Service {
+        &self.0
     }
 
     /// Returns the name of the user, if there is one.

@@ -5,15 +5,18 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_api_core::Service;
+use highwater_api_core::identity::Identity;
+use highwater_api_core::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Signature, SignatureError};
+use highwater_api_core::service::{Shared, SharedRef};
+use highwater_api_log::topics::ClusterView;
+use highwater_api_sqs::{Endpoints, SqsOperations};
 use highwater_metadata::Access;
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_types::{ErrorCode, FeatureLevel, Operation};
 use tonic::codegen::http::HeaderMap;
 
-use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Signature, SignatureError};
 use crate::metrics::Scrape;
-use crate::service::{Service, Shared, SharedRef};
-use crate::session::Identity;
 use crate::{ApiError, Budget, ConnectionMemory, Host, Proxied, Result, Session};
 
 /// The client of one connection, before its login. Cheap to clone; clones share state.
@@ -224,7 +227,7 @@ impl Guest {
     /// Returns the service that checks a login. It never leaves this module, because it has no login itself.
     pub(crate) fn service(&self) -> Result<Service> {
         let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
-        Ok(Service::of(self.state.host.shared().ok_or_else(starting)?, self.identity()))
+        Ok(Service::without_request(self.state.host.shared().ok_or_else(starting)?, self.identity()))
     }
 
     pub(crate) fn identity(&self) -> Identity {
@@ -270,5 +273,22 @@ impl ScramLogin {
             let (answer, login) = service.answer_scram(&mut self.exchange, message).await?;
             Ok((answer, login.map(|login| self.guest.session(&service, login))))
         })
+    }
+}
+
+impl Guest {
+    /// Returns whether a client that expects this cluster and node has reached another. A node that is starting cannot
+    /// tell, and returns false.
+    pub fn is_misrouted(&self, cluster: &str, node: i32) -> bool {
+        let Ok(service) = self.service() else { return false };
+        let view = ClusterView::of(&service.into());
+        view.id().is_some_and(|own| own != cluster || i32::try_from(view.own.get()) != Ok(node))
+    }
+}
+
+impl Guest {
+    /// Returns the operations that need no login, because they need what an endpoint was sent.
+    pub fn endpoints(&self) -> Result<Endpoints> {
+        Ok(SqsOperations::new(&self.service()?).endpoints())
     }
 }

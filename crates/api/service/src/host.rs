@@ -5,17 +5,19 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::identity::Identity;
+use highwater_api_core::login::{Expulsion, Login};
+use highwater_api_core::service::{Shared, SharedRef};
+use highwater_api_core::{Service, audit, traces};
+use highwater_api_queues::QueueSource;
 use highwater_broker::node::Node;
 use highwater_net::{Port, Stream};
-use highwater_runtime::clock::Clock;
 
-use crate::front::{Protocol, Resources, Throttling};
-use crate::login::{Expulsion, Login, LoginOptions};
+use crate::front::{Protocol, Throttling};
 use crate::metrics::{GroupSource, LinkSource, NodeSource, ScrubSource, Source, Sources};
-use crate::queues::QueueSource;
-use crate::service::{Service, Shared, SharedRef};
-use crate::session::Identity;
-use crate::{Budget, Client, Guest, Registration, Result, TrustedProxies, audit, traces};
+use crate::subjects;
+use crate::{AdminService, Budget, Client, Guest, Registration, Result, TrustedProxies};
+use highwater_api_core::ServiceOptions;
 
 /// The protocol of what the node asks of itself.
 pub(crate) const INTERNAL: Protocol = Protocol {
@@ -25,21 +27,6 @@ pub(crate) const INTERNAL: Protocol = Protocol {
     throttling: Throttling::Delay,
     is_monitored: false,
 };
-
-/// What the service needs beside its node.
-#[derive(Clone, Debug)]
-pub struct ServiceOptions {
-    /// Provides the timestamps of records.
-    pub clock: Clock,
-    /// The budgets and limits that the service shares with the fronts.
-    pub resources: Resources,
-    /// The settings about logins.
-    pub login: LoginOptions,
-    /// The topic that records changes and refusals; `None` if nothing does.
-    pub audit_topic: Option<String>,
-    /// The longest timeout that a producer may ask for its transactions.
-    pub transaction_timeout_max: Duration,
-}
 
 /// The service of one server. It exists before the node runs, because health checks are answered from the start. Cheap to
 /// clone; clones share state.
@@ -68,28 +55,25 @@ impl Host {
     pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
         let events_max = options.resources.budgets.whole(Budget::AuditEvents).total();
         let (audit, trail) = options.audit_topic.clone().map(|topic| audit::Audit::new(topic, events_max)).unzip();
-        let shared: SharedRef = Arc::new(Shared::new(node, options, audit.unwrap_or_default()));
-        let service = Service::of(Arc::clone(&shared), Identity::of_node(&INTERNAL));
+        let states = subjects::states(node, &options);
+        let shared: SharedRef = Arc::new(Shared::new(node, options, audit.unwrap_or_default(), states));
+        let service = AdminService::from(Service::without_request(Arc::clone(&shared), Identity::of_node(&INTERNAL)));
         if let Some(trail) = trail {
             shared.shutdown.spawn(service.clone().keep_audit(trail));
         }
-        shared.shutdown.spawn_background(service.clone().sweep_queues());
-        shared.shutdown.spawn_background(service.clone().supervise_hosts());
-        shared.shutdown.spawn_background(service.clone().supervise_movers());
-        shared.shutdown.spawn_background(service.clone().run_sqs_move_tasks());
-        shared.shutdown.spawn_background(service.clone().sweep_streams());
-        shared.shutdown.spawn_background(service.clone().run_mirrors());
-        let (router, metadata) = (node.router().clone(), node.controller_leadership());
+        service.start_background_work();
+        let router = node.router().clone();
+        let metadata = node.controller_leadership();
         let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
         self.add_metrics(Arc::new(shared.budgets.clone()));
-        self.add_metrics(Arc::new(QueueSource::new(service.clone())));
+        self.add_metrics(Arc::new(QueueSource::new(service.queues())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce, readers)));
         self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
         self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
-        self.add_metrics(Arc::new(crate::mirrors::MirrorSource(service.clone())));
+        self.add_metrics(Arc::new(highwater_api_mirrors::MirrorSource::new(service.mirrors())));
         *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
-        Running(service)
+        Running(Service::clone(&service))
     }
 
     /// Releases every part of the node, and sends the last spans.
@@ -173,7 +157,7 @@ impl Host {
 impl Running {
     /// Returns a client that acts for the node itself and may do everything.
     pub fn node_client(&self, protocol: &'static Protocol) -> Client {
-        Client::new(Service::of(self.0.shared(), Identity::of_node(protocol)))
+        Client::new(Service::without_request(self.0.shared(), Identity::of_node(protocol)))
     }
 
     /// Returns such a client for work that belongs to no protocol.
@@ -200,14 +184,4 @@ impl Running {
     pub fn ensure_node_secret(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.0.ensure_node_secret())
     }
-}
-
-/// Returns the handlers of all calls that other nodes make of this one.
-pub(crate) fn handlers() -> crate::relay::Handlers {
-    let mut handlers = crate::relay::Handlers::default();
-    crate::queues::register_calls(&mut handlers);
-    crate::messaging::register_calls(&mut handlers);
-    crate::streams::register_calls(&mut handlers);
-    crate::broadcast::register_calls(&mut handlers);
-    handlers
 }

@@ -1,20 +1,17 @@
 //! A client after its login. Each of its requests begins with [`Session::request`], which returns the [`Client`] that has
 //! the operations. So no front can forget to check that the login is still valid, or to charge the request.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::Service;
+use highwater_api_core::identity::{Identity, RequestHead, SessionState};
+use highwater_api_core::login::{Login, withdrawn};
+use highwater_api_core::service::SharedRef;
 use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_types::{ErrorCode, QuotaKind};
-use tokio::sync::watch;
 
-use crate::connections::Notes;
-use crate::front::Protocol;
-use crate::login::{Login, withdrawn};
-use crate::quotas::Throttle;
-use crate::service::{Service, SharedRef};
 use crate::{ApiError, Budget, Client, Result};
 
 /// A login, with the address, the protocol and the listener of its connection. Cheap to clone; clones share state.
@@ -24,83 +21,6 @@ pub struct Session {
     state: Arc<SessionState>,
     /// False if the user has its share of connections without this one.
     has_place: bool,
-}
-
-#[derive(Debug)]
-pub(crate) struct SessionState {
-    pub(crate) identity: Identity,
-    pub(crate) holder: Option<Holder>,
-    pub(crate) throttle: Throttle,
-    /// The newest login of the same user, if the client has logged in again.
-    renewal: watch::Sender<Option<Login>>,
-}
-
-/// Who a client is, and how it has reached the node.
-#[derive(Clone, Debug)]
-pub(crate) struct Identity {
-    pub(crate) login: Login,
-    pub(crate) address: Option<IpAddr>,
-    pub(crate) protocol: &'static Protocol,
-    /// The name of the listener; `None` for the main one. The client is told the nodes' addresses for this listener.
-    pub(crate) listener: Option<Arc<str>>,
-    /// Set for a connection that operators see.
-    pub(crate) notes: Option<Arc<Notes>>,
-}
-
-/// What a request says about itself.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RequestHead<'a> {
-    /// The kind of sender.
-    pub origin: Origin,
-    /// The name that the client gives itself, which selects quotas.
-    pub client_id: &'a str,
-    /// The value of the header `user-agent`, which only operators see.
-    pub user_agent: &'a str,
-    /// The value of the header that marks a forwarded request.
-    pub forwarded: Option<&'a [u8]>,
-    /// The value of the header that names the user of a forwarded request.
-    pub forwarded_user: Option<&'a [u8]>,
-    /// The value of the header `traceparent`.
-    pub traceparent: Option<&'a [u8]>,
-}
-
-/// The kind of sender, which decides whether a request may be forwarded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Origin {
-    /// A client that may use any node, which calls the leader for it.
-    #[default]
-    Client,
-    /// A client that connects to leaders itself. A node that is not the leader names the leader to it.
-    LeaderAwareClient,
-    /// Another node, which has forwarded the request. It is not forwarded again, so that no request goes in circles.
-    Node,
-}
-
-impl Identity {
-    pub(crate) const fn of_node(protocol: &'static Protocol) -> Self {
-        Self { login: Login::Node, address: None, protocol, listener: None, notes: None }
-    }
-}
-
-impl SessionState {
-    pub(crate) fn new(identity: Identity) -> Arc<Self> {
-        Arc::new(Self {
-            holder: identity.login.holder(),
-            identity,
-            throttle: Throttle::default(),
-            renewal: watch::Sender::new(None),
-        })
-    }
-
-    /// Calls `read` with the login that decides how long the session is valid.
-    pub(crate) fn with_newest_login<T>(&self, read: impl FnOnce(&Login) -> T) -> T {
-        read(self.renewal.borrow().as_ref().unwrap_or(&self.identity.login))
-    }
-
-    /// Returns a receiver that is notified of later renewals.
-    pub(crate) fn renewals(&self) -> watch::Receiver<Option<Login>> {
-        self.renewal.subscribe()
-    }
 }
 
 impl Session {
@@ -149,7 +69,7 @@ impl Session {
         if newer.user() != self.user() {
             return Err(ApiError::invalid("a connection cannot change its user; open a new connection"));
         }
-        self.state.renewal.send_replace(Some(newer.state.identity.login.clone()));
+        self.state.renew(newer.state.identity.login.clone());
         Ok(())
     }
 

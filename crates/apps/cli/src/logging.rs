@@ -35,6 +35,11 @@ const OTHERS: [&str; 9] = [
     "highwater_http",
     "highwater_server",
 ];
+/// A filter that names the service, or one of its modules, covers the crates of its subjects as well.
+const SERVICE: &str = "highwater_service";
+const SUBJECT_PREFIX: &str = "highwater_api_";
+/// The subjects that have modules of the service under their earlier names. A module may also have become a subject.
+const SUBJECTS: [&str; 6] = ["core", "log", "queues", "groups", "amqp", "redis"];
 /// The names that filters may use for modules, each with the module's path. Filters of earlier releases keep working.
 const MODULES: [(&str, &str); 19] = [
     ("highwater_broker::admission", "highwater_runtime::admission"),
@@ -64,9 +69,8 @@ pub(crate) fn start_logging(filter: &str, format: LogFormat) -> Result<(), CliEr
         |cause: String| CliError::Usage(format!("logging.filter = {filter:?} is not a valid log filter: {cause}"));
     let quiet = if filter.contains("openraft") { "" } else { QUIET_PARTS };
     let directives = filter.split(',').map(directive).collect::<Result<Vec<_>, _>>().map_err(bad)?;
-    let directives = for_all_crates(&directives);
-    let filter =
-        EnvFilter::try_new(format!("{}{quiet}", directives.join(","))).map_err(|error| bad(error.to_string()))?;
+    let directives = for_all_subjects(&for_all_crates(&directives).join(","));
+    let filter = EnvFilter::try_new(format!("{directives}{quiet}")).map_err(|error| bad(error.to_string()))?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let started = match format {
         LogFormat::Human => builder.with_ansi(Page::stderr().has_colors()).fmt_fields(PrintableFields).try_init(),
@@ -102,6 +106,21 @@ fn for_all_crates(directives: &[String]) -> Vec<String> {
     let of_node = of_node.filter(|rest| rest.is_empty() || rest.starts_with('='));
     let of_others = of_node.flat_map(|rest| OTHERS.map(|other| format!("{other}{rest}")));
     of_others.chain(directives.iter().map(|directive| by_crate(directive))).collect()
+}
+
+/// Repeats what a filter says of the service for its subjects. These entries come first, so that a subject's own entry wins.
+fn for_all_subjects(filter: &str) -> String {
+    let mut directives = Vec::new();
+    for rest in filter.split(',').filter_map(|directive| directive.strip_prefix(SERVICE)) {
+        let Some(module) = rest.strip_prefix("::") else {
+            directives.push(format!("{SUBJECT_PREFIX}{rest}"));
+            continue;
+        };
+        directives.push(format!("{SUBJECT_PREFIX}{module}"));
+        directives.extend(SUBJECTS.map(|subject| format!("{SUBJECT_PREFIX}{subject}::{module}")));
+    }
+    directives.push(filter.to_owned());
+    directives.join(",")
 }
 
 /// Names the crate of a module. Filters may call it a module of the node, which it was in an earlier release.
@@ -166,6 +185,19 @@ mod tests {
              highwater_amqp=debug,highwater_redis=debug,highwater_grpc=debug,highwater_http=debug,highwater_server=debug,\
              highwater_broker=debug,highwater_kafka=warn"
         );
+    }
+
+    #[test]
+    fn a_level_for_the_service_or_one_of_its_modules_reaches_its_subjects() {
+        let is_logged = |filter: &str, target: &str| {
+            let targets: tracing_subscriber::filter::Targets = for_all_subjects(filter).parse().unwrap();
+            targets.would_enable(target, &tracing::Level::DEBUG)
+        };
+        assert!(is_logged("info,highwater_service=debug", "highwater_api_mirrors::copier"));
+        assert!(is_logged("info,highwater_service::login=debug", "highwater_api_core::login::users"));
+        assert!(is_logged("info,highwater_service::queues::mover=debug", "highwater_api_queues::mover::task"));
+        assert!(!is_logged("info,highwater_service::login=debug", "highwater_api_core::audit"));
+        assert!(!is_logged("highwater_service=debug,highwater_api_queues=warn", "highwater_api_queues::mover"));
     }
 
     #[test]

@@ -50,7 +50,8 @@ pub mod methods {
 //     "PATH" name(Request) -> Answer = operation, "comment";
 //
 // `with_simple_calls` has the calls with one request and one answer that carry no batches. `with_usual_operations` has
-// those of them whose operation needs no code of its own in the service's `Client`.
+// those of them whose operation needs no code of its own in the service's `Client`; its rows begin with the name of
+// the gRPC service instead of the path.
 include!("../generated/tables.rs");
 
 /// A method of the API, with the types of its request and its answer.

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use highwater_runtime::clock::Clock;
 pub(crate) use highwater_service::sqs::MoveStatus;
-use highwater_service::sqs::SqsService;
+use highwater_service::sqs::SqsOperations;
 
 pub(crate) use self::checks::{check_batch, is_trace_header};
 pub(crate) use self::error::{ErrorKind, Result, SqsError};
@@ -32,7 +32,7 @@ pub(crate) use self::queues::{Paging, QueuePage};
 /// The operations of SQS and SNS for one request.
 #[derive(Clone, Debug)]
 pub(crate) struct Sqs {
-    pub(crate) service: SqsService,
+    pub(crate) service: SqsOperations,
     pub(crate) clock: Clock,
     pub(crate) account: Account,
     pub(crate) issuer: sns::Issuer,

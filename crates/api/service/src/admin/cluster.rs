@@ -3,6 +3,8 @@
 //! Never: carries out a change. Each request becomes a command of the controller, which records the desired state in
 //! the metadata image; the current controller acts on it.
 
+use highwater_api_core::error::{ApiError, Result};
+use highwater_api_log::topics::{ClusterView, reassignments};
 use highwater_broker::cluster_description::NodeReport;
 use highwater_broker::controller::ControllerError;
 use highwater_broker::controller::health::{
@@ -14,11 +16,9 @@ use highwater_proto::internal::v1::{DescribeReplicas, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 
-use crate::Service;
-use crate::error::{ApiError, Result};
-use crate::topics::{ClusterView, reassignments};
+use crate::AdminService;
 
-impl Service {
+impl AdminService {
     /// Describes the cluster and its nodes.
     pub(crate) async fn describe_cluster(&self, _: v1::DescribeClusterRequest) -> Result<v1::DescribeClusterResponse> {
         let image = self.router.image();
@@ -61,7 +61,8 @@ impl Service {
         let parts = DescribeReplicas { with_queue_findings: without.is_none(), ..Default::default() };
         let described = self.cluster_description.described_with(None, parts).await;
         let queues = self.queue_health(&described);
-        let mirrors = if without.is_none() { self.as_node().mirror_health().await } else { Default::default() };
+        let mirrors =
+            if without.is_none() { self.as_node().mirrors().mirror_health().await } else { Default::default() };
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
         let audit = if without.is_none() { self.audit_problem(&image) } else { None };
         let report = |described: ReplicasDescribed| {

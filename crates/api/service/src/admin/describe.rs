@@ -6,10 +6,10 @@ use highwater_metadata::{Assignment, Topic};
 use highwater_proto::v1;
 use highwater_types::{NodeId, PartitionId, TopicPartition};
 
-use crate::Service;
+use crate::AdminService;
 
 /// Describes a topic with what is known of its partitions; with `has_status`, also the status of each replica.
-pub(super) fn topic_of(service: &Service, topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
+pub(super) fn topic_of(service: &AdminService, topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
     let partition = |(partition, assignment): (PartitionId, &Assignment)| {
         let key = TopicPartition { topic: topic.id, partition };
         let remote =
@@ -21,12 +21,12 @@ pub(super) fn topic_of(service: &Service, topic: &Topic, replicas: &Replicas, ha
         id: topic.id.to_string(),
         replicas: topic.replicas,
         partitions: topic.numbered_partitions().map(partition).collect(),
-        stream: crate::streams::key_of(topic).unwrap_or_default().to_owned(),
+        stream: highwater_api_log::stream_topics::key_of(topic).unwrap_or_default().to_owned(),
     }
 }
 
 fn partition_of(
-    service: &Service,
+    service: &AdminService,
     key: TopicPartition,
     assignment: &Assignment,
     replicas: &Replicas,
@@ -51,7 +51,7 @@ fn partition_of(
             true => assignment.replicas.iter().copied().chain(others).map(status).collect(),
             false => Vec::new(),
         },
-        gaps: best.iter().flat_map(|report| &report.gaps).map(crate::convert::gap_to_wire).collect(),
+        gaps: best.iter().flat_map(|report| &report.gaps).map(highwater_api_core::convert::gap_to_wire).collect(),
         records: best.map(|report| report.records),
         open_transaction: open.map(|open| v1::OpenTransaction {
             transactional_id: open.transactional_id.unwrap_or_default(),

@@ -9,12 +9,12 @@ use highwater_proto::v1;
 use highwater_types::open_transaction::{self, ADVICE, OpenTransaction};
 use highwater_types::{NodeId, Operation, PartitionId};
 
-use crate::Service;
+use crate::AdminService;
 
 /// The most transactions that are listed as problems. The rest is counted.
 const LISTED_MAX: usize = 20;
 
-impl Service {
+impl AdminService {
     /// Returns a transaction without its id, unless the client may describe that.
     pub(super) fn shown_transaction(&self, mut open: OpenTransaction) -> OpenTransaction {
         open.transactional_id.take_if(|id| !self.may(&Access::transactional_id(Operation::Describe, id)));

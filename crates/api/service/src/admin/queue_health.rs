@@ -4,6 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use highwater_api_queues::Declared;
+use highwater_api_sqs::SqsOperations;
+use highwater_api_topology::Declarations;
 use highwater_metadata::{Access, MetadataImage};
 use highwater_proto::internal::v1::queue_finding::Cause;
 use highwater_proto::internal::v1::{QueueFinding, ReplicasDescribed};
@@ -11,10 +14,7 @@ use highwater_proto::v1;
 use highwater_routing::topology::QueueId;
 use highwater_types::{NodeId, Operation, TopicId, open_transaction};
 
-use crate::Service;
-use crate::queues::Declared;
-use crate::sqs::SqsService;
-use crate::topology::VirtualHost;
+use crate::AdminService;
 
 /// The most queues that are listed for one cause. The rest is counted.
 const LISTED_MAX: usize = 500;
@@ -23,7 +23,7 @@ const LISTED_MAX: usize = 500;
 const MEMORY_ADVICE: &str = "check that its consumers acknowledge their messages, and that the targets of its dead \
                              letters accept them";
 
-impl Service {
+impl AdminService {
     /// Returns the warnings and the notices about queues.
     pub(super) fn queue_health(&self, described: &[(NodeId, ReplicasDescribed)]) -> v1::ClusterHealthResponse {
         let image = self.router.image();
@@ -49,7 +49,7 @@ impl Service {
                 }
             }
         }
-        health.notices.extend(SqsService(self.clone()).missing_protections());
+        health.notices.extend(SqsOperations::new(self).missing_protections());
         health
     }
 
@@ -58,7 +58,7 @@ impl Service {
         let (id, group) = (<[u8; 16]>::try_from(finding.id.as_ref()).ok()?, &finding.group);
         let Some(partition) = finding.partition else {
             let queue = image.topology().queue_by_id(QueueId::from_bytes(id))?;
-            let vhost = VirtualHost::new(self.clone(), &queue.vhost);
+            let vhost = Declarations::new(self, &queue.vhost);
             let access = vhost.queue_access(Operation::Describe, &queue.name);
             let is_visible = vhost.may_enter() && access.is_none_or(|access| self.may(&access));
             return is_visible.then(|| format!("AMQP {queue}"));

@@ -1,15 +1,16 @@
 //! The operations that manage rules, quotas and hashed passwords. Those for requests of `highwater.v1` only convert.
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::audit::Grant;
+use highwater_api_core::login::{Mechanism, ScramCredential};
+use highwater_api_core::permissions::{Needs, RuleFilter, rules};
+use highwater_api_core::quotas;
+use highwater_api_core::quotas::{LimitChange, Quota};
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::{AccessRule, QuotaEntity};
 
 use super::Client;
-use crate::audit::Grant;
-use crate::login::{Mechanism, ScramCredential};
-use crate::permissions::{Needs, RuleFilter, rules};
-use crate::quotas::{self, LimitChange, Quota};
 use crate::{Decoded, Result};
 
 impl Client {
@@ -30,7 +31,7 @@ impl Client {
             let rules = self.find_rules(Ok(RuleFilter::default()))?;
             Ok(v1::ListRulesResponse {
                 rules: rules.into_iter().map(rules::to_wire).collect(),
-                permissions: self.0.permission_patterns(),
+                permissions: self.0.amqp().permission_patterns(),
             })
         })
     }

@@ -8,6 +8,10 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_api_core::convert::acks_of;
+use highwater_api_log::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
+use highwater_api_log::local_replica::LocalReplica;
+use highwater_api_log::transactions::{Admission, Producer};
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
@@ -16,10 +20,6 @@ use highwater_types::{ErrorCode, Offset, Operation, QuotaKind, Timestamp, TopicN
 
 use super::Client;
 use super::lookups::{of_transaction, unknown_topic_id};
-use crate::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
-use crate::convert::acks_of;
-use crate::local_replica::LocalReplica;
-use crate::transactions::{Admission, Producer};
 use crate::{ApiError, FetchTopic, Rejection, Result, Subject};
 
 const ACTION: &str = "append";

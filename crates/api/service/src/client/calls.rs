@@ -3,12 +3,12 @@
 use std::pin::{Pin, pin};
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::permissions::Needs as _;
 use highwater_proto::v1;
 use highwater_types::QuotaKind;
 use prost::Message;
 
 use super::Client;
-use crate::permissions::Needs as _;
 use crate::{Answer, Result};
 
 /// An estimate of the memory of an operation, which no budget counts while it runs.
@@ -38,10 +38,23 @@ impl Client {
     }
 }
 
+/// Returns the subject that has the operations of a service of `highwater.v1`.
+macro_rules! subject_of {
+    (RoutingService, $service:expr) => {
+        $service.amqp()
+    };
+    (MirrorService, $service:expr) => {
+        $service.mirrors()
+    };
+    ($other:ident, $service:expr) => {
+        $service
+    };
+}
+
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
 /// would have an unknown outcome, and nothing here waits for long, unless the node is cut off from its cluster.
 macro_rules! calls {
-    ($($path:literal $name:ident($Request:ident) -> $Answer:ident = $operation:ident, $comment:literal;)+) => {
+    ($($service:ident $name:ident($Request:ident) -> $Answer:ident = $operation:ident, $comment:literal;)+) => {
         impl Client {$(
             #[doc = $comment]
             pub fn $operation(&self, request: v1::$Request) -> BoxFuture<'_, Result<v1::$Answer>> {
@@ -54,7 +67,7 @@ macro_rules! calls {
                     let work = pin!(async {
                         let _running = self.0.reader_memory().overdraw(CALL_BYTES);
                         // In a box, so that an operation takes no memory while it waits for its place.
-                        Box::pin(self.0.$operation(request)).await
+                        Box::pin(subject_of!($service, self.0).$operation(request)).await
                     });
                     grant.end(self.run(stringify!($operation), work).await)
                 })

@@ -2,15 +2,16 @@
 //! `calls` are forwarded to it.
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::coordinators;
+use highwater_api_groups::CoordinatedGroup;
 use highwater_metadata::Access;
 use highwater_types::{NodeId, Operation, TopicId};
 
 use super::Client;
 use super::lookups::{group_id, of_group};
-use crate::groups::CoordinatedGroup;
 use crate::{
     GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds, Membership, Rejection, Result,
-    SyncGroup, coordinators,
+    SyncGroup,
 };
 
 /// The members that were to leave a group, each with its result.

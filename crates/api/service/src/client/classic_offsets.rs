@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures_util::future::BoxFuture;
+use highwater_api_log::transactions::Producer;
 use highwater_groups::consumer::CommittedOffset;
 use highwater_groups::consumer::command::{CommitOffsets, NewOffset, OffsetError, Refused};
 use highwater_metadata::Access;
@@ -11,7 +12,6 @@ use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, TopicPartition}
 
 use super::Client;
 use super::lookups::{group_id, negative_offset, of_group, of_transaction, results_of};
-use crate::transactions::Producer;
 use crate::{ApiError, ByTopic, FetchTopic, Membership, PartitionResults, Rejection, Result, Subject};
 
 const COMMIT: &str = "commit_group_offsets";

@@ -3,15 +3,15 @@
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
+use highwater_api_log::topics::{
+    ClusterView, DiskUsage, Election, Elections, GroupSettings, Move, Quorum, Reassignment, ReassignmentError, cluster,
+    elections, reassignments,
+};
 use highwater_metadata::Access;
 use highwater_types::Operation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
 use highwater_types::{NodeId, PartitionId, Timestamp, TopicId, TopicPartition};
 
 use super::Client;
-use crate::topics::{
-    ClusterView, DiskUsage, Election, Elections, GroupSettings, Move, Quorum, Reassignment, ReassignmentError, cluster,
-    elections, reassignments,
-};
 use crate::{ApiError, Decoded, Result};
 
 impl Client {

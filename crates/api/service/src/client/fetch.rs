@@ -7,72 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_api_core::answer_places::Places;
+use highwater_api_log::fetch::{
+    FOLLOWER_CHECK_INTERVAL, FetchSession, FetchedPartition, Limits, Lookup, Nearby, Partitions,
+};
 use highwater_broker::partition::View;
-use highwater_types::{LeaderEpoch, NodeId, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits};
+use highwater_types::{Offset, Operation, QuotaKind, TopicName, limits};
 use tokio::time::sleep;
 
 use super::Client;
 use super::lookups::{in_epoch, negative_offset};
-use crate::answer_places::Places;
-use crate::fetch::{
-    FOLLOWER_CHECK_INTERVAL, FetchSession, FetchedPartition, Limits, Lookup, Nearby, Partitions, ReaderRack,
-};
-use crate::{Rejection, Result};
-
-/// The request of [`Client::fetch`].
-#[derive(Debug, Default)]
-pub struct Fetch {
-    pub topics: Vec<(FetchTopic, Vec<FetchPartition>)>,
-    /// The most bytes to return; a single larger batch is returned whole.
-    pub bytes_max: usize,
-    /// The fetch waits until it has this many bytes, `wait` is over, or a partition has an error.
-    pub bytes_min: usize,
-    /// The longest wait for `bytes_min`.
-    pub wait: Duration,
-    /// True to read only below the last stable offset.
-    pub reads_committed: bool,
-    /// Counts the requests. The partition that is read first gets the largest share, so the partitions take turns at
-    /// that.
-    pub turn: usize,
-    /// The rack of the client, if it wants to read from a replica there.
-    pub rack: Option<ReaderRack>,
-}
-
-/// A topic to read.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FetchTopic {
-    Name(String),
-    Id(TopicId),
-}
-
-/// A partition to read.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct FetchPartition {
-    pub partition: i32,
-    /// The epoch of its leader, if the client knows one.
-    pub leader_epoch: Option<LeaderEpoch>,
-    /// The first offset wanted. Its batch is returned whole, so the result may begin earlier.
-    pub offset: i64,
-    /// The most bytes to return of this partition.
-    pub bytes_max: usize,
-}
-
-/// What was read from one partition.
-#[derive(Debug)]
-pub struct Fetched {
-    /// Whole batches in order, as slices of the log.
-    pub batches: Vec<Bytes>,
-    /// The first offset that the partition still holds.
-    pub log_start: Offset,
-    /// The first offset that is not committed.
-    pub high_watermark: Offset,
-    /// The first offset whose transaction is undecided; the high watermark if there is none.
-    pub last_stable: Offset,
-    /// With `reads_committed`: the producer and the first offset of each aborted transaction among the batches.
-    pub aborted: Vec<(ProducerId, Offset)>,
-    /// With `rack`: the node at which the client is to read instead. Then there are no batches.
-    pub other_node: Option<NodeId>,
-}
+use crate::{Fetch, FetchPartition, FetchTopic, Fetched, Rejection, Result};
 
 impl Client {
     /// Reads partitions, and returns the result for each in the order of the request. The wait for records ends when the

@@ -1,13 +1,13 @@
 //! The operations on the settings of groups. The settings are in the cluster's metadata, so every node answers.
 
 use futures_util::future::BoxFuture;
+use highwater_api_log::topics::GroupSettings;
 use highwater_groups::consumer::GroupId;
 use highwater_metadata::group_config::GroupOverrides;
 use highwater_metadata::{Access, Command, GroupConfigChange};
 use highwater_types::Operation::{AlterConfigs, DescribeConfigs};
 
 use super::Client;
-use crate::topics::GroupSettings;
 use crate::{Decoded, Result};
 
 impl Client {

@@ -1,13 +1,13 @@
 //! The operations on the log of one partition that this node leads. They are not forwarded.
 
 use futures_util::future::BoxFuture;
+use highwater_api_log::local_replica::OffsetSpec;
+use highwater_api_log::topics::check_name;
 use highwater_metadata::Access;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, ProducerEpoch, ProducerId, Sequence, Timestamp};
 use tokio::time::Instant;
 
 use super::Client;
-use crate::local_replica::OffsetSpec;
-use crate::topics::check_name;
 use crate::{ApiError, Rejection, Result};
 
 /// A partition, with the leader that the client expects.

@@ -1,13 +1,13 @@
 //! Finds what a request names, if the client may use it. The name is checked first, then the permission, and only then
 //! whether the thing exists. Partitions have the numbers that the client sent, which may be negative.
 
+use highwater_api_log::local_replica::{EpochMismatch, LocalReplica};
+use highwater_api_log::topics::check_name;
 use highwater_groups::consumer::GroupId;
 use highwater_metadata::Access;
 use highwater_types::{ErrorCode, LeaderEpoch, Operation, PartitionId, TopicId, TopicName, TopicPartition};
 
 use super::Client;
-use crate::local_replica::{EpochMismatch, LocalReplica};
-use crate::topics::check_name;
 use crate::{ApiError, ByTopic, FetchTopic, PartitionResults, Rejection, Result, Subject};
 
 impl Client {

@@ -4,14 +4,14 @@ use std::pin::pin;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use highwater_api_log::topics::check_name;
+use highwater_api_queues::summary::Summary;
+use highwater_api_queues::{Terms, Worker};
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, Operation, TopicId};
 
 use super::Client;
-use crate::queues::{Terms, Worker};
-use crate::summary::Summary;
-use crate::topics::check_name;
 use crate::{ProduceCall, Publish, Published, Result};
 
 /// A topic that the client may read.

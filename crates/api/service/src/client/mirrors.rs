@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_api_mirrors::Dialer;
 use highwater_metadata::Access;
 use highwater_types::Operation;
 
 use super::Client;
 use crate::Result;
-use crate::mirrors::Dialer;
 
 impl Client {
     /// Names what connects this node to the sources of mirrors. A node has one dialer, the first.
     pub fn set_mirror_dialer(&self, dialer: Arc<dyn Dialer>) -> Result<()> {
         self.check_at_start("run_mirrors")?;
-        self.0.mirrors.dialer.get_or_init(|| dialer);
+        self.0.mirrors().set_dialer(dialer);
         Ok(())
     }
 
@@ -23,8 +23,8 @@ impl Client {
     pub fn answer_standby(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
             self.0.check("answer_standby", &Access::cluster(Operation::Alter))?;
-            self.0.check_administrator("feed a standby")?;
-            self.0.answer_standby(&request).await
+            self.0.mirrors().check_administrator("feed a standby")?;
+            self.0.mirrors().answer_standby(&request).await
         })
     }
 }

@@ -1,12 +1,12 @@
 //! The way to the operations of streams with ids, and of channels.
 
+use highwater_api_core::matching::steps_of;
+use highwater_api_redis::broadcast::{Broadcast, Matcher};
+use highwater_api_redis::streams::Stream;
 use highwater_types::QuotaKind;
 
 use super::Client;
 use crate::Result;
-use crate::broadcast::{Broadcast, Matcher};
-use crate::matching::steps_of;
-use crate::streams::Stream;
 
 impl Client {
     /// Returns the operations for a name, each of which checks its permissions.
@@ -14,7 +14,7 @@ impl Client {
     /// # Errors
     /// When the name is empty or too long, or has spaces or control characters.
     pub fn stream_named(&self, name: String) -> Result<Stream> {
-        self.0.stream_named(name)
+        self.0.redis().stream_named(name)
     }
 
     /// Returns the names of the streams that the client may see.
@@ -34,7 +34,7 @@ impl Client {
     pub async fn known_stream_names(&self) -> Result<Vec<String>> {
         // All topics are visited, however few the client may see.
         self.0.matching().pause().await;
-        self.0.stream_names()
+        self.0.redis().stream_names()
     }
 
     /// Deletes the streams, locks and sorted sets that the client may see and whose names are selected.
@@ -43,7 +43,7 @@ impl Client {
     /// When it may not delete one of them; none is deleted then. When the cluster fails meanwhile, some may be deleted.
     pub async fn delete_streams(&self, is_selected: impl Fn(&str) -> bool) -> Result<()> {
         self.0.matching().pause().await;
-        self.0.delete_streams(is_selected).await
+        self.0.redis().delete_streams(is_selected).await
     }
 
     /// Returns how many replicas beside the leader have all that this connection has written to streams.
@@ -66,7 +66,7 @@ impl Client {
 
     /// Returns the operations of channels, each of which checks its permissions.
     pub fn broadcast(&self) -> Broadcast {
-        Broadcast(self.0.clone())
+        Broadcast::new(self.0.redis())
     }
 
     /// Charges further requests that a front carries out together with this one.

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::BoxFuture;
+use highwater_api_groups::CoordinatedGroup;
+use highwater_api_groups::share::offsets::{Results, unless_missing};
 use highwater_metadata::Access;
 use highwater_types::Operation::{self, Delete, Describe, Read};
 use highwater_types::{ErrorCode, FeatureLevel, TopicPartition};
 
 use super::Client;
 use super::lookups::{of_group, results_of};
-use crate::groups::CoordinatedGroup;
-use crate::share::offsets::{Results, unless_missing};
 use crate::{
     ApiError, ByTopic, ConsumerGroup, ConsumerState, PartitionResults, Rejection, Result, ShareHeartbeat, ShareOffset,
     Subject,

@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_api_groups::share::acks;
+use highwater_api_groups::share::fetch::{ERROR_WAIT, Fetching};
+use highwater_api_groups::share::sessions::{Entered, ShareSession};
+use highwater_api_log::local_replica::LocalReplica;
+use highwater_api_queues::Pending;
 use highwater_metadata::{GroupConfig, MetadataImage};
 use highwater_types::{FeatureLevel, Operation, QuotaKind, TopicId, TopicName};
 
-use super::{Client, FetchTopic};
-use crate::local_replica::LocalReplica;
-use crate::queues::Pending;
-use crate::share::acks;
-use crate::share::fetch::{ERROR_WAIT, Fetching};
-use crate::share::sessions::{Entered, ShareSession};
-use crate::{Rejection, ShareAnswer, ShareEpoch, ShareFetch, SharePartition, ShareRequest, ShareSessions, Subject};
+use super::Client;
+use crate::{
+    FetchTopic, Rejection, ShareAnswer, ShareEpoch, ShareFetch, SharePartition, ShareRequest, ShareSessions, Subject,
+};
 
 /// One request in its session.
 struct Exchange<'a> {

@@ -4,14 +4,15 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
+use highwater_api_core::answers::Answers;
+use highwater_api_core::permissions::Needs;
 use highwater_proto::v1;
 use prost::Message;
 use tokio::sync::mpsc::Sender;
 
 use super::Client;
-use crate::answers::Answers;
-use crate::permissions::Needs;
 use crate::{Answer, ApiError, ProduceCall, Requests, Result};
+use highwater_api_core::Service;
 
 impl Client {
     /// Stores the batches of a stream, and answers each with an acknowledgement or an error. Each batch is checked by
@@ -21,9 +22,9 @@ impl Client {
         requests: Requests<ProduceCall>,
         answers: Sender<Answer<Vec<v1::ProduceResponse>>>,
     ) -> BoxFuture<'static, Result<()>> {
-        let served = self.0.clone().produce_stream(requests, Answers::new(self.0.clone(), answers, None));
+        let served = self.0.log().produce_stream(requests, Answers::new(Service::clone(&self.0), answers, None));
         // Registered before the front answers, because the other node sends batches from then on.
-        match self.0.request.stream_key.map(|key| self.0.forwarded_streams.open(key)) {
+        match self.0.request.stream_key.map(|key| self.0.forwarded_streams().open(key)) {
             Some(turn) => self.stream(Box::pin(async { turn.run(served).await.unwrap_or(Ok(())) })),
             None => self.stream(Box::pin(served)),
         }
@@ -41,7 +42,7 @@ impl Client {
             v1::read_stream_request::Kind::Open(open) => Some(&mut open.bytes_max),
             v1::read_stream_request::Kind::Credit(_) => None,
         });
-        let served = self.0.clone().read_stream(requests, self.charged(answers));
+        let served = self.0.log().read_stream(requests, self.charged(answers));
         self.stream(Box::pin(served))
     }
 
@@ -57,7 +58,7 @@ impl Client {
             v1::session_request::Kind::Open(open) => Some(&mut open.bytes_max),
             _ => None,
         });
-        let served = self.0.clone().group_session(requests, self.charged(answers));
+        let served = self.0.groups().group_session(requests, self.charged(answers));
         self.stream(Box::pin(served))
     }
 
@@ -69,7 +70,7 @@ impl Client {
     ) -> BoxFuture<'static, Result<()>> {
         let unknown = "unknown worker request; upgrade all nodes to the client's version";
         let requests = self.checked("work", requests, |request| request.kind, unknown);
-        let served = self.0.clone().work(requests, self.charged(answers));
+        let served = self.0.queues().work(requests, self.charged(answers));
         self.stream(Box::pin(served))
     }
 
@@ -82,7 +83,7 @@ impl Client {
         if let Err(error) = self.check_node() {
             return Box::pin(async { Err(error) });
         }
-        let served = self.0.clone().serve_links(requests, answers);
+        let served = self.0.relay().serve_links(requests, answers);
         self.stream(Box::pin(served))
     }
 
@@ -120,6 +121,6 @@ impl Client {
     }
 
     fn charged<M: Message>(&self, answers: Sender<Answer<M>>) -> Answers<M> {
-        Answers::new(self.0.clone(), answers, Some(M::encoded_len))
+        Answers::new(Service::clone(&self.0), answers, Some(M::encoded_len))
     }
 }

@@ -12,6 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
+use highwater_api_core::login::{LoginOptions, Mechanism, ScramCredential};
+use highwater_api_log::topics::{NewTopic, TopicChange, TopicKey};
+use highwater_api_mirrors::{Broker, SourceCall, SourceLogin};
+use highwater_api_queues::webhooks::{Webhook, WebhookCaller};
 use highwater_broker::node::{Node, NodeOptions};
 use highwater_proto::v1;
 use highwater_routing::limit::{Limit, Limited};
@@ -23,12 +27,11 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::front::Resources;
 use crate::host::INTERNAL;
-use crate::login::{LoginOptions, Mechanism, ScramCredential};
-use crate::mirrors::{Broker, SourceCall, SourceLogin};
-use crate::topics::{NewTopic, TopicChange, TopicKey};
-use crate::webhooks::{Webhook, WebhookCaller};
-use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish};
-use crate::{FetchSession, RequestHead, Requests, ServiceOptions, SyncGroup};
+use crate::{
+    Answer, FetchSession, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish, RequestHead,
+    Requests, ServiceOptions, SyncGroup,
+};
+use crate::{Fetch, FetchPartition, FetchTopic};
 
 const TOPIC: &str = "secret-topic";
 const GROUP: &str = "secret-group";
@@ -220,12 +223,12 @@ const CLUSTER: [Row; 42] = rows! { id;
     close_managed_client(Default::default());
     has_policies() sync;
     tagged_users() sync;
-    put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
+    put_user(highwater_api_amqp::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
     remove_user_with_rules(USER);
     permissions() sync;
     set_permissions(Default::default());
     clear_permissions(Default::default());
-    set_limit(crate::management::LimitChange { of: Limited::User(USER.to_owned()), limit: Limit::Channels, value: None });
+    set_limit(highwater_api_amqp::management::LimitChange { of: Limited::User(USER.to_owned()), limit: Limit::Channels, value: None });
     cluster_view() sync;
     has_users() sync;
     allowed_operations(ResourceKind::Topic, TOPIC) sync;
@@ -436,7 +439,7 @@ impl WebhookCaller for NoCaller {
     }
 }
 
-impl crate::mirrors::Dialer for NoCaller {
+impl highwater_api_mirrors::Dialer for NoCaller {
     fn dial<'a>(&'a self, _: &'a str, _: &'a SourceLogin) -> SourceCall<'a, Box<dyn Broker>> {
         Box::pin(std::future::pending())
     }

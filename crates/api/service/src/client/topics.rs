@@ -5,16 +5,16 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_api_log::topics::{
+    CreatedTopic, DeletedTopic, Leaders, NewTopic, TopicChange, TopicChangeError, TopicKey, TopicSetting, TopicView,
+    check_name, cluster, partitions_of,
+};
 use highwater_metadata::{Access, Topic};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Operation, TopicId, TopicPartition};
 use tokio::task::coop::consume_budget;
 
 use super::Client;
-use crate::topics::{
-    CreatedTopic, DeletedTopic, Leaders, NewTopic, TopicChange, TopicChangeError, TopicKey, TopicSetting, TopicView,
-    check_name, cluster, partitions_of,
-};
 use crate::{ApiError, Result};
 
 /// A changed topic, with the partitions that it has gained.

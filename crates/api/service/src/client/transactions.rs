@@ -2,6 +2,8 @@
 //! of a transactional id answers its producer; other nodes refuse with `NotLeader`.
 
 use futures_util::future::BoxFuture;
+use highwater_api_groups::patterns;
+use highwater_api_log::transactions::Producer;
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_runtime::blocking;
@@ -9,8 +11,6 @@ use highwater_types::{ErrorCode, NodeId, Operation};
 
 use super::Client;
 use super::lookups::{group_id, of_group, of_transaction, results_of};
-use crate::groups::patterns;
-use crate::transactions::Producer;
 use crate::{ApiError, ByTopic, PartitionResults, Rejection, Result, Subject};
 
 impl Client {

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_api_queues::webhooks::{CallPolicy, Webhook, WebhookCaller};
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::{Operation, TopicId};
 
 use super::Client;
 use crate::Result;
-use crate::webhooks::{CallPolicy, Webhook, WebhookCaller};
 
 impl Client {
     /// Lists the webhooks, sorted by name.
@@ -45,7 +45,7 @@ impl Client {
     /// Names what makes the requests of this node's webhooks. A node has one caller, the first.
     pub fn set_webhook_caller(&self, caller: Arc<dyn WebhookCaller>) -> Result<()> {
         self.check_at_start("run_webhooks")?;
-        self.0.webhook_caller.get_or_init(|| caller);
+        self.0.set_webhook_caller(caller);
         Ok(())
     }
 

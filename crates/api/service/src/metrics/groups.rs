@@ -3,9 +3,9 @@
 //! Never: shows more partitions than a scrape can handle. A metric of its own counts the omitted ones.
 
 use futures_util::future::BoxFuture;
+use highwater_api_groups::GroupLag;
 
-use crate::Service;
-use crate::groups::GroupLag;
+use crate::AdminService;
 use crate::metrics::{Family, Labels, Source};
 
 /// The most partitions of consumer groups on one page; for each of them the log is read once.
@@ -13,10 +13,10 @@ const PARTITIONS_MAX: usize = 5_000;
 
 /// The consumer groups that this node coordinates.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupSource(Service);
+pub(crate) struct GroupSource(AdminService);
 
 impl GroupSource {
-    pub(crate) const fn new(service: Service) -> Self {
+    pub(crate) const fn new(service: AdminService) -> Self {
         Self(service)
     }
 }

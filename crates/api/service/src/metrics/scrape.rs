@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use highwater_api_core::locked;
 use tokio::time::timeout;
 
 use super::{Family, Labels, Source};
-use crate::locked;
 
 /// The time limit for one source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -53,11 +53,13 @@ pub(crate) fn constants(calls: &[Call]) -> Result<String> {
 pub(crate) fn tables(calls: &[Call]) -> Result<String> {
     let simple = calls.iter().filter(|call| call.is_simple());
     let usual = simple.clone().filter(|call| !WITH_OWN_CODE.contains(&call.name.as_str()));
-    Ok(table("with_simple_calls", simple)? + &table("with_usual_operations", usual)?)
+    let path = |call: &Call| format!("{:?}", call.path());
+    let service = |call: &Call| call.service.clone();
+    Ok(table("with_simple_calls", simple, path)? + &table("with_usual_operations", usual, service)?)
 }
 
-/// Returns a macro that hands the rows of these calls to another macro.
-fn table<'a>(name: &str, calls: impl Iterator<Item = &'a Call>) -> Result<String> {
+/// Returns a macro that hands the rows of these calls to another macro. Each row begins with the key of its call.
+fn table<'a>(name: &str, calls: impl Iterator<Item = &'a Call>, key: fn(&Call) -> String) -> Result<String> {
     let mut text =
         format!("#[doc(hidden)]\n#[macro_export]\nmacro_rules! {name} {{\n($apply:ident) => {{ $apply! {{\n");
     for call in calls {
@@ -66,7 +68,7 @@ fn table<'a>(name: &str, calls: impl Iterator<Item = &'a Call>) -> Result<String
         let renamed = OPERATIONS.iter().find(|(name, _)| *name == call.name);
         let operation = renamed.map_or(own_name.as_str(), |(_, operation)| operation);
         let signature = format!("{own_name}({}) -> {}", request.name, answer.name);
-        writeln!(text, "    {:?} {signature} = {operation}, {comment:?};", call.path())?;
+        writeln!(text, "    {} {signature} = {operation}, {comment:?};", key(call))?;
     }
     Ok(text + "} };\n}\n")
 }

@@ -6,7 +6,7 @@ use highwater_routing::topology::FIFO_SUFFIX;
 use highwater_runtime::clock::Clock;
 use highwater_service::sqs::calls::CallTerms;
 use highwater_service::sqs::{
-    ENDPOINT, Endpoints, NewEndpoint, NewRecord, SnsTopic, SqsService, Standing, Subscription,
+    ENDPOINT, Endpoints, NewEndpoint, NewRecord, SnsTopic, SqsOperations, Standing, Subscription,
 };
 use percent_encoding::percent_decode_str;
 use uuid::Uuid;
@@ -130,7 +130,7 @@ impl Confirmations {
     }
 
     /// Confirms the subscription of a token, and returns its ARN. With a `protector`, it takes a login to end it.
-    pub(crate) async fn confirm(&self, topic: &str, token: &str, protector: Option<&SqsService>) -> Result<String> {
+    pub(crate) async fn confirm(&self, topic: &str, token: &str, protector: Option<&SqsOperations>) -> Result<String> {
         self.account.name_in("sns", topic).ok_or_else(|| invalid("Topic"))?;
         let token = hex::decode(token).ok_or_else(|| SqsError::invalid("Invalid token"))?;
         let subscription = self.endpoints.by_token(&token).ok_or_else(|| invalid("Token"))?;

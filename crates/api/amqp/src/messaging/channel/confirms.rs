@@ -1,0 +1,137 @@
+//! The publications of a channel that wait for their queues. Outcomes are reported in the order of publishing.
+
+use std::collections::VecDeque;
+
+use highwater_api_relay::protocol::Stored;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_runtime::admission::{ByteBudget, BytePermit};
+
+use super::Event;
+
+#[derive(Debug)]
+struct Waiting {
+    copies: usize,
+    is_stored: bool,
+    permits: Vec<BytePermit>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Confirms {
+    /// The sequence of the first waiting publication.
+    first: u64,
+    waiting: VecDeque<Waiting>,
+    /// The publications below this sequence have exchanged their permits.
+    parked_below: u64,
+    /// The first sequence that the client wants confirmed.
+    selected_from: Option<u64>,
+    /// Why a message was lost that gets no confirm, so that only an error can tell the client.
+    failure: Option<String>,
+    /// Set when a copy was not stored, for whatever reason.
+    pub(super) has_refusal: bool,
+}
+
+impl Confirms {
+    pub(super) const fn is_selected(&self) -> bool {
+        self.selected_from.is_some()
+    }
+
+    pub(super) fn unconfirmed(&self) -> usize {
+        if self.is_selected() { self.waiting.len() } else { 0 }
+    }
+
+    pub(super) fn select(&mut self) {
+        self.selected_from.get_or_insert(self.first + self.waiting.len() as u64);
+    }
+
+    /// Adds a publication that goes to so many queues, and returns its sequence.
+    pub(super) fn add(&mut self, copies: usize, permits: Vec<BytePermit>) -> u64 {
+        self.waiting.push_back(Waiting { copies, is_stored: true, permits });
+        self.first + self.waiting.len() as u64 - 1
+    }
+
+    /// Exchanges the permits of the waiting publications for those of another budget, as far as that has room. They may wait
+    /// for long, and the producers of all protocols need the permits that they came with.
+    pub(super) fn park(&mut self, budget: &ByteBudget) {
+        self.parked_below = self.parked_below.max(self.first);
+        let parked = usize::try_from(self.parked_below - self.first).unwrap_or(usize::MAX);
+        for Waiting { permits, .. } in self.waiting.iter_mut().skip(parked) {
+            let bytes = permits.iter().map(BytePermit::bytes).max().unwrap_or(0);
+            let Some(permit) = budget.try_acquire(bytes) else { return };
+            *permits = vec![permit];
+            self.parked_below += 1;
+        }
+    }
+
+    /// Takes the outcome of one copy of each of these publications.
+    pub(super) fn note(&mut self, sequences: &[u64], outcome: &Stored) {
+        let is_stored = matches!(outcome, Stored::Yes {} | Stored::Gone {});
+        self.has_refusal |= !is_stored;
+        for sequence in sequences {
+            let place = sequence.checked_sub(self.first).and_then(|place| usize::try_from(place).ok());
+            if let Some(waiting) = place.and_then(|place| self.waiting.get_mut(place)) {
+                waiting.copies = waiting.copies.saturating_sub(1);
+                waiting.is_stored &= is_stored;
+            }
+            if let Stored::Failed { reason, .. } = outcome
+                && self.selected_from.is_none_or(|from| *sequence < from)
+            {
+                self.failure.get_or_insert_with(|| reason.clone());
+            }
+        }
+    }
+
+    /// Adds the events for what is decided. Neighbours with the same outcome share one.
+    pub(super) fn report(&mut self, events: &mut VecDeque<Event>) {
+        while let Some(Waiting { is_stored, .. }) = self.waiting.pop_front_if(|waiting| waiting.copies == 0) {
+            self.first += 1;
+            let Some(from) = self.selected_from.filter(|from| *from < self.first) else { continue };
+            let is_alike =
+                |last: &mut Event| matches!(last, Event::Confirm { is_stored: its, .. } if *its == is_stored);
+            let is_multiple = events.pop_back_if(is_alike).is_some();
+            events.push_back(Event::Confirm { sequence: self.first - from, is_multiple, is_stored });
+        }
+        events
+            .extend(self.failure.take().map(|reason| Event::Failed(Refusal::new(RefusalKind::ResourceLimit, reason))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reported(confirms: &mut Confirms) -> Vec<String> {
+        let mut events = VecDeque::new();
+        confirms.report(&mut events);
+        let text = |event| match event {
+            Event::Confirm { sequence, is_multiple, is_stored } => {
+                format!("{}{sequence} {is_stored}", if is_multiple { ".." } else { "" })
+            }
+            Event::Failed(refusal) => refusal.text,
+            other => panic!("{other:?}"),
+        };
+        events.into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn a_confirm_waits_for_every_copy_and_never_covers_a_refusal() {
+        let mut confirms = Confirms::default();
+        confirms.add(0, Vec::new());
+        confirms.select();
+        let [a, b, c, d] = [2, 1, 2, 1].map(|copies| confirms.add(copies, Vec::new()));
+        confirms.note(&[c], &Stored::Full {});
+        confirms.note(&[a, b, c, d], &Stored::Yes {});
+        assert!(reported(&mut confirms).is_empty());
+        confirms.note(&[a], &Stored::Gone {});
+        assert_eq!(reported(&mut confirms), ["..2 true", "3 false", "4 true"]);
+    }
+
+    #[test]
+    fn without_confirms_only_a_declared_length_limit_drops_a_message_without_an_error() {
+        let mut confirms = Confirms::default();
+        let [a, b] = [1, 1].map(|copies| confirms.add(copies, Vec::new()));
+        confirms.note(&[a], &Stored::Full {});
+        assert!(reported(&mut confirms).is_empty());
+        confirms.note(&[b], &Stored::failed("the disk is full"));
+        assert_eq!(reported(&mut confirms), ["the disk is full"]);
+    }
+}

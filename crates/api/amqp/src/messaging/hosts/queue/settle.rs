@@ -1,0 +1,155 @@
+//! Turns the verdicts of clients into outcomes of the engine, and confirms them when they are stored.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use highwater_api_core::Result;
+use highwater_api_queues::Pending;
+use highwater_api_relay::protocol::{LinkId, Notice, Verdict};
+use highwater_groups::queue::command::SettleError;
+use highwater_groups::queue::{AckToken, Backoff, Outcome, Reason, Settled};
+use highwater_routing::topology::{DelayedRetry, QueueOptions};
+use highwater_types::Offset;
+use tokio::time::Instant;
+
+use super::QueueHost;
+use crate::messaging::hosts::attached::Attached;
+
+/// How long acks wait for a publication, whose sync they then share instead of delaying it. The consumer gets its next
+/// messages at once.
+const ACK_DELAY: Duration = Duration::from_millis(2);
+
+type Results = Vec<Result<Settled, SettleError>>;
+type Receipts = Vec<(LinkId, Vec<Offset>)>;
+
+#[derive(Default)]
+pub(super) struct Settlements {
+    finals: Vec<(AckToken, Outcome)>,
+    receipts: Receipts,
+    /// When the final outcomes have to be stored.
+    pub(super) due: Option<Instant>,
+    returns: Vec<(AckToken, Outcome)>,
+    in_flight: VecDeque<(Pending<Results>, Receipts)>,
+}
+
+impl Settlements {
+    pub(super) fn add(&mut self, token: AckToken, outcome: Outcome, due: Instant) {
+        self.finals.push((token, outcome));
+        self.due.get_or_insert(due);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.due.is_none() && self.in_flight.is_empty()
+    }
+
+    /// Tells links which of their verdicts are stored.
+    pub(super) fn confirm(&mut self, context: &mut Context<'_>, links: &Attached) -> Result<()> {
+        while let Some(Poll::Ready(stored)) =
+            self.in_flight.front_mut().map(|(pending, _)| pending.as_mut().poll(context))
+        {
+            stored?;
+            for (link, offsets) in self.in_flight.pop_front().into_iter().flat_map(|(_, receipts)| receipts) {
+                links.send(link, Notice::Settled { offsets, lost: None });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl QueueHost<'_> {
+    pub(super) fn settle(&mut self, link: LinkId, verdict: Verdict, offsets: Vec<Offset>) {
+        let outcome = match verdict {
+            Verdict::Ack => Outcome::Ack,
+            Verdict::Reject => Outcome::Reject { reason: self.reason("rejected", link) },
+            Verdict::Requeue | Verdict::Return if self.counts_requeues() => {
+                Outcome::Fail { reason: self.reason("requeued", link), retry_after_ms: None }
+            }
+            Verdict::Requeue => self.requeued("requeued", link),
+            Verdict::Return => match self.queue.options.retry.filter(|retry| retry.after_return) {
+                Some(retry) => postponed(retry, None),
+                None => Outcome::Requeue,
+            },
+            Verdict::Unsent => Outcome::Unsent,
+        };
+        let Settlements { finals, returns, receipts, due, .. } = &mut self.settlements;
+        let outcomes = if verdict.is_final() { finals } else { returns };
+        for token in offsets.iter().filter_map(|offset| self.consumers.release(link, *offset, self.now)) {
+            self.sizes.release(token.offset, !verdict.is_final());
+            outcomes.push((token, outcome.clone()));
+        }
+        if verdict.is_final() {
+            self.store.note_progress(self.now);
+            due.get_or_insert(self.now + ACK_DELAY);
+            match receipts.last_mut().filter(|(last, _)| *last == link) {
+                Some((_, earlier)) => earlier.extend(offsets),
+                None => receipts.push((link, offsets)),
+            }
+        }
+    }
+
+    /// Cancels the consumers of a link, and requeues its messages.
+    pub(super) fn leave(&mut self, link: LinkId) {
+        self.leave_with(link, &self.requeued("left unacked", link));
+    }
+
+    pub(super) fn leave_with(&mut self, link: LinkId, outcome: &Outcome) {
+        for token in self.consumers.detach(link) {
+            self.sizes.release(token.offset, true);
+            self.settlements.returns.push((token, outcome.clone()));
+        }
+    }
+
+    /// Returns the outcome of a failed delivery. Counting it needs a record, so that is done only where the count matters.
+    fn requeued(&self, how: &str, link: LinkId) -> Outcome {
+        let QueueOptions { delivery_limit, retry, .. } = self.queue.options;
+        match retry {
+            Some(retry) if retry.after_failure => postponed(retry, Some(self.reason(how, link))),
+            None if delivery_limit.is_none() && !self.counts_requeues() => Outcome::Requeue,
+            _ => Outcome::Lost { reason: self.reason(how, link) },
+        }
+    }
+
+    /// SQS counts every receive.
+    fn counts_requeues(&self) -> bool {
+        self.queue.is_defined_by_sqs() || self.store.counts_requeues()
+    }
+
+    fn reason(&self, how: &str, link: LinkId) -> Reason {
+        Reason::new(&format!("{how} by {}", self.consumers.client(link)))
+    }
+
+    /// Passes the returned messages to the engine, and the final outcomes if they are due or `is_urgent` is set.
+    pub(super) async fn flush_settlements(&mut self, is_urgent: bool) -> Result<()> {
+        if self.settlements.due.take_if(|due| is_urgent || *due <= self.now).is_some() {
+            let pending = self.store.queue.settle(std::mem::take(&mut self.settlements.finals)).await?;
+            self.settlements.in_flight.push_back((pending, std::mem::take(&mut self.settlements.receipts)));
+        }
+        let returns = std::mem::take(&mut self.settlements.returns);
+        self.return_to_queue(returns).await
+    }
+
+    /// Does the same for all outcomes, and waits until they are stored.
+    pub(super) async fn store_settlements(&mut self) -> Result<()> {
+        self.flush_settlements(true).await?;
+        poll_fn(|context| {
+            self.settlements.confirm(context, self.links)?;
+            if self.settlements.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+        })
+        .await
+    }
+
+    /// Waits until the messages are deliverable again, so that no later one overtakes them.
+    pub(super) async fn return_to_queue(&mut self, outcomes: Vec<(AckToken, Outcome)>) -> Result<()> {
+        if !outcomes.is_empty() {
+            self.store.queue.settle(outcomes).await?.await?;
+            self.store.news.may_have_ready = true;
+        }
+        Ok(())
+    }
+}
+
+const fn postponed(retry: DelayedRetry, failure: Option<Reason>) -> Outcome {
+    Outcome::Postpone { backoff: Backoff::Linear { step_ms: retry.min_ms, cap_ms: retry.max_ms }, failure }
+}
