@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "a test that fails shows its seed and its faults")]
 
 mod amqp_queues;
+mod attached_promises;
 mod blocked_publishers;
 mod carried;
 mod cluster;

@@ -223,12 +223,16 @@ impl Cluster {
 
     /// Makes a node the preferred leader of a topic's first partition, and waits until it leads.
     pub(super) async fn lead(&self, topic: &str, number: usize) {
+        self.lead_partition(topic, 0, number).await;
+    }
+
+    pub(super) async fn lead_partition(&self, topic: &str, partition: u32, number: usize) {
         let to = self.machine(number).serving().unwrap().router.node().get();
         let transfer = async || {
-            let request = v1::TransferLeaderRequest { topic: topic.into(), partition: 0, to };
+            let request = v1::TransferLeaderRequest { topic: topic.into(), partition, to };
             self.admin(number, async move |admin| admin.transfer_leader(request).await).await.is_ok()
         };
         until("the transfer begins", transfer).await;
-        until("the node leads", async || self.leader(topic) == Some(number)).await;
+        until("the node leads", async || self.leader_of(topic, partition) == Some(number)).await;
     }
 }

@@ -98,6 +98,9 @@ impl dyn Driver {
 pub(super) struct Scene {
     pub(super) cluster: Cluster,
     new: NewDriver,
+    partitions: u32,
+    /// The name of the queue, if it is attached to its topic.
+    attached: Option<&'static str>,
 }
 
 impl Scene {
@@ -108,7 +111,36 @@ impl Scene {
 
     pub(super) async fn of_existing(cluster: &Cluster, new: NewDriver) -> Self {
         cluster.lead(QUEUE, 0).await;
-        Self { cluster: cluster.clone(), new }
+        let image = cluster.machine(0).serving().unwrap().router.image();
+        let partitions = image.topic_named(QUEUE).unwrap().partition_count();
+        Self { cluster: cluster.clone(), new, partitions, attached: None }
+    }
+
+    /// Notes that the clients work on the attached queue with this name.
+    pub(super) fn attached_as(self, name: &'static str) -> Self {
+        Self { attached: Some(name), ..self }
+    }
+
+    /// Returns the queue group on which a client works.
+    pub(super) fn group_of(&self, client: &dyn Driver) -> &'static str {
+        self.attached.unwrap_or(client.group())
+    }
+
+    /// Has one node lead all partitions.
+    pub(super) async fn lead(&self, node: usize) {
+        for partition in 0..self.partitions {
+            self.cluster.lead_partition(QUEUE, partition, node).await;
+        }
+    }
+
+    /// Checks that these messages were delivered, and with one partition also their order.
+    #[track_caller]
+    pub(super) fn assert_delivered<const N: usize>(&self, mut delivered: [&str; N], mut published: [&str; N]) {
+        if self.partitions > 1 {
+            delivered.sort_unstable();
+            published.sort_unstable();
+        }
+        assert_eq!(delivered, published);
     }
 
     /// Returns a client of the last node.

@@ -16,10 +16,10 @@ pub(super) async fn a_message_has_one_worker_and_ends_with_its_ack(scene: &Scene
     let (mut one, mut other) = (scene.client("one"), scene.client_at(0, "other"));
     one.publish_all(&["a", "b"]).await;
     let held = one.next().await;
-    assert_eq!([&held.body, &other.ack_next().await], ["a", "b"]);
+    scene.assert_delivered([&held.body, &other.ack_next().await], ["a", "b"]);
     assert_eq!(other.take_within(3).await, None);
     assert_eq!(one.settle(&held, false).await, Outcome::Done);
-    assert_eq!(other.ack_next().await, "a");
+    assert_eq!(other.ack_next().await, held.body);
     drop(other);
     pass_seconds(LEASE_SECONDS).await;
     assert_eq!(one.take_within(1).await, None);
@@ -28,11 +28,14 @@ pub(super) async fn a_message_has_one_worker_and_ends_with_its_ack(scene: &Scene
 pub(super) async fn a_power_loss_keeps_messages_and_acks(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     client.publish_all(&["held", "acked", "waiting"]).await;
-    assert_eq!([client.next().await.body, client.ack_next().await], ["held", "acked"]);
+    let held = client.next().await.body;
+    let acked = client.ack_next().await;
     (0..cluster.size()).for_each(|node| cluster.set(node, Power::Off));
     pass_seconds(1).await;
     cluster.mend().await;
-    assert_eq!([client.ack_next().await, client.ack_next().await], ["held", "waiting"]);
+    let later = [client.ack_next().await, client.ack_next().await];
+    assert!(later.contains(&held), "{held} is not among {later:?}");
+    scene.assert_delivered([&later[0], &acked, &later[1]], ["held", "acked", "waiting"]);
     assert_eq!(client.take_within(3).await, None);
 }
 
@@ -40,7 +43,7 @@ pub(super) async fn a_planned_change_of_leader_keeps_a_lease_or_refuses_its_ack(
     let (mut one, mut other) = (scene.client("one"), scene.client_at(1, "other"));
     one.publish_all(&["a"]).await;
     let held = one.next().await;
-    scene.cluster.lead(QUEUE, 1).await;
+    scene.lead(1).await;
     if !one.hands_leases_over() {
         assert_eq!(one.settle(&held, true).await, Outcome::Refused);
         return assert_eq!(other.ack_next().await, "a");
@@ -54,13 +57,13 @@ pub(super) async fn work_goes_on_beside_a_broken_link_or_a_frozen_leader(scene: 
     client.publish_all(&["a", "b"]).await;
     cluster.cut(0, 2);
     pass_seconds(5).await;
-    assert_eq!(client.ack_next().await, "a");
+    let first = client.ack_next().await;
     cluster.mend().await;
     pass_seconds(10).await;
     cluster.set(0, Power::Frozen);
     pass_seconds(5).await;
     client.publish_all(&["c"]).await;
-    assert_eq!([client.ack_next().await, client.ack_next().await], ["b", "c"]);
+    scene.assert_delivered([&first, &client.ack_next().await, &client.ack_next().await], ["a", "b", "c"]);
 }
 
 pub(super) async fn the_ack_of_a_lost_lease_is_not_confirmed(scene: &Scene) {
@@ -118,7 +121,7 @@ pub(super) async fn a_jump_of_the_clock_takes_no_message(scene: &Scene) {
         scene.cluster.machine(0).clock_ahead_ms = days * 86_400_000;
         pass_seconds(6).await;
     }
-    assert_eq!(other.ack_next().await, "waiting");
+    scene.assert_delivered([&held.body, &other.ack_next().await], ["held", "waiting"]);
     assert_eq!(one.settle(&held, true).await, Outcome::Done);
 }
 
@@ -140,7 +143,7 @@ pub(super) async fn a_deleted_queue_is_gone(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     client.publish_all(&["a"]).await;
     client.ack_next().await;
-    cluster.ask(&format!("DELETE /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await;
+    cluster.ask(&format!("DELETE /v1/queues/{QUEUE}/{}", scene.group_of(&*client)), Value::Null).await;
     pass_seconds(3).await;
     let image = cluster.machine(0).serving().unwrap().router.image();
     assert!(image.topology().queue("/", QUEUE).is_none() && image.sqs_queue(QUEUE).is_none());
@@ -151,7 +154,7 @@ pub(super) async fn a_purge_takes_what_waits(scene: &Scene) {
     let mut client = scene.client("one");
     client.publish_all(&["a", "b"]).await;
     assert_eq!(
-        scene.cluster.ask(&format!("POST /v1/queues/{QUEUE}/{}/purge", client.group()), Value::Null).await["messages"],
+        scene.cluster.ask(&format!("POST /v1/queues/{QUEUE}/{}/purge", scene.group_of(&*client)), Value::Null).await["messages"],
         2
     );
     client.publish_all(&["c"]).await;
@@ -162,8 +165,9 @@ pub(super) async fn a_limit_of_attempts_is_applied_or_refused(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     // The default is the hardest case, because it may not look like a change.
     let attempts_max = highwater_service::default_queue_settings().attempts_max;
-    if let Err(refusal) =
-        cluster.set_queue(QUEUE, client.group(), v1::QueueSettings { attempts_max, ..Default::default() }).await
+    if let Err(refusal) = cluster
+        .set_queue(QUEUE, scene.group_of(&*client), v1::QueueSettings { attempts_max, ..Default::default() })
+        .await
     {
         return assert!(refusal.contains("'max-attempts' belongs to the SQS queue"), "{refusal}");
     }
@@ -173,5 +177,8 @@ pub(super) async fn a_limit_of_attempts_is_applied_or_refused(scene: &Scene) {
         assert_eq!(client.settle(&taken, false).await, Outcome::Done);
     }
     assert_eq!(client.take_within(3).await, None);
-    assert_eq!(cluster.ask(&format!("GET /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await["dead"], 1);
+    assert_eq!(
+        cluster.ask(&format!("GET /v1/queues/{QUEUE}/{}", scene.group_of(&*client)), Value::Null).await["dead"],
+        1
+    );
 }

@@ -20,20 +20,20 @@ use super::amqp_queues::{DELAY, bind_to_fanout, declare_with, delaying};
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::drivers::amqp::{self, connect, publishing_to};
 use super::drivers::sqs::{self, Sqs};
-use super::drivers::{Driver, NewDriver, Outcome, QUEUE, Scene, grpc, http, in_turn, lines, redis, share};
+use super::drivers::{Outcome, QUEUE, Scene, share};
 use super::machine::Power;
 use super::random::{cause_faults, random_faults_lose_and_repeat_nothing};
 use crate::amqp::harness::{Client, encoded};
 use crate::kafka::harness::text;
 
-const PARTITIONS: u32 = 3;
+pub(super) const PARTITIONS: u32 = 3;
 const TOPIC: &str = "orders";
 
-async fn create_topic(cluster: &Cluster, name: &str, partitions: u32) {
+pub(super) async fn create_topic(cluster: &Cluster, name: &str, partitions: u32) {
     cluster.ask("POST /v1/topics", json!({"name": name, "partitions": partitions})).await;
 }
 
-async fn attach(cluster: &Cluster, queue: &str, topic: &str) -> Client {
+pub(super) async fn attach(cluster: &Cluster, queue: &str, topic: &str) -> Client {
     declare_with(cluster, queue, Table::from([("x-highwater-topic", Value::from(topic))])).await
 }
 
@@ -86,65 +86,6 @@ async fn drain(client: &mut Client) -> Vec<u32> {
     }
     values.sort_unstable();
     values
-}
-
-/// The protocol depends on the node, so that both work together.
-fn either(cluster: Cluster, node: usize, name: &str) -> Box<dyn Driver> {
-    if node == 1 { sqs::new(cluster, node, name) } else { amqp::new(cluster, node, name) }
-}
-
-/// `name` is that by which the driver asks for its queue or its group.
-fn under_random_faults(new: NewDriver, name: &str) {
-    simulate(3, async |cluster| {
-        create_topic(cluster, QUEUE, PARTITIONS).await;
-        attach(cluster, name, QUEUE).await;
-        random_faults_lose_and_repeat_nothing(&Scene::of_existing(cluster, new).await).await;
-    });
-}
-
-#[test]
-fn random_faults_lose_and_repeat_nothing_over_amqp() {
-    under_random_faults(amqp::new, QUEUE);
-}
-
-#[test]
-fn random_faults_lose_and_repeat_nothing_over_sqs() {
-    under_random_faults(sqs::new, QUEUE);
-}
-
-#[test]
-fn random_faults_lose_and_repeat_nothing_over_both() {
-    under_random_faults(either, QUEUE);
-}
-
-#[test]
-fn random_faults_lose_and_repeat_nothing_for_the_workers_of_its_group() {
-    for new in [grpc::new, http::new, lines::new] {
-        under_random_faults(new, http::GROUP);
-    }
-}
-
-#[test]
-fn random_faults_lose_and_repeat_nothing_for_share_consumers() {
-    let new: NewDriver = |cluster, _, name| {
-        in_turn::new(PARTITIONS, |partition| {
-            share::of_partition(cluster.clone(), &format!("{name}-{partition}"), partition)
-        })
-    };
-    under_random_faults(new, http::GROUP);
-}
-
-/// Redis's clients cannot join the group of a queue, so they have their own.
-#[test]
-fn random_faults_lose_and_repeat_nothing_over_redis_beside_the_queue() {
-    let new: NewDriver = |cluster, node, name| {
-        in_turn::new(PARTITIONS, |partition| redis::of_partition(cluster.clone(), node, name, partition))
-    };
-    simulate(3, async |cluster| {
-        create_topic(cluster, QUEUE, PARTITIONS).await;
-        attach(cluster, QUEUE, QUEUE).await;
-        random_faults_lose_and_repeat_nothing(&Scene::new(cluster, new).await).await;
-    });
 }
 
 #[test]

@@ -26,6 +26,22 @@ impl Driver for InTurn {
         self.partitions[0].group()
     }
 
+    fn hands_leases_over(&self) -> bool {
+        self.partitions[0].hands_leases_over()
+    }
+
+    fn acks_by_id(&self) -> bool {
+        self.partitions[0].acks_by_id()
+    }
+
+    fn may_repeat_acks(&self) -> bool {
+        self.partitions[0].may_repeat_acks()
+    }
+
+    fn needs_memory(&self) -> bool {
+        self.partitions[0].needs_memory()
+    }
+
     async fn declare(&mut self) {
         for partition in &mut self.partitions {
             partition.declare().await;
