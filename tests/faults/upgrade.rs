@@ -3,6 +3,8 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "deadlines come from the machine itself")]
 
+mod streams;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -87,6 +89,10 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
 
     restart_as(&mut scene, 1, &new).await;
     assert_eq!(look(&scene, &new).await, kept, "together with two nodes of the old version");
+    let has_streams = old_level >= FeatureLevel::EIGHTEEN.get();
+    if has_streams {
+        streams::work_through_every_node(&scene, 1).await;
+    }
     // The new version has not written any new format yet, so a downgrade is still possible.
     restart_as(&mut scene, 1, &old).await;
     restart_as(&mut scene, 1, &new).await;
@@ -99,7 +105,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if (FeatureLevel::TWELVE.get()..FeatureLevel::SEVENTEEN.get()).contains(&old_level) {
         tokio::task::block_in_place(|| refuses_what_only_new_nodes_keep(&new, scene.cluster.address(1)));
     }
-    if old_level < FeatureLevel::EIGHTEEN.get() {
+    if has_streams {
+        streams::work_through_every_node(&scene, 2).await;
+    } else {
         refuses_streams_and_channels(scene.cluster.redis_address(1)).await;
     }
     if old_level < FeatureLevel::NINETEEN.get() {
