@@ -28,6 +28,14 @@ def test_mistakes_are_refused(client: highwater.Client, topic: str) -> None:
     assert caught.value.code == "UNKNOWN_TOPIC"
 
 
+def test_two_alternatives_are_refused(client: highwater.Client, topic: str) -> None:
+    """Protobuf would keep the last one, in a nested message as in a list."""
+    with pytest.raises(ValueError, match="QueueBackoff takes only one of"):
+        client.admin.set_queue(topic=topic, group="mail", settings={"backoff": {"fixed": {}, "exponential": {}}})
+    with pytest.raises(ValueError, match="SeekTarget takes only one of"):
+        client.admin.seek_group(group="mail", targets=[{"topic": topic, "position": {}, "shift": 1}])
+
+
 def test_the_asynchronous_client_has_the_same_calls(node: Node, topic: str) -> None:
     """It passes over a node that is down, also for a change."""
 

@@ -38,12 +38,28 @@ def call(
 
     async def method(self: AsyncCaller, /, *args: P.args, **fields: P.kwargs) -> A:
         message = request(*args, **fields)
+        _check_oneofs(message.DESCRIPTOR, fields)
         return await self._connection.call(
             answer, message, path=path, seconds=_SECONDS, attempt_seconds=_SECONDS, may_repeat=is_read_only
         )
 
     method.__doc__ = f"{comment}\n\nFields: {', '.join(_fields_of(request)) or 'none'}.".lstrip()
     return method
+
+
+def _check_oneofs(descriptor: Any, value: object) -> None:
+    """Refuse two members of one `oneof` at any depth, because Protobuf would keep the last."""
+    if isinstance(value, (list, tuple)):
+        for item in value:
+            _check_oneofs(descriptor, item)
+    if not isinstance(value, dict) or descriptor is None or descriptor.GetOptions().map_entry:
+        return
+    for oneof in descriptor.oneofs:
+        given = [field.name for field in oneof.fields if value.get(field.name) is not None]
+        if len(given) > 1:
+            raise ValueError(f"{descriptor.name} takes only one of {', '.join(given)}")
+    for field in descriptor.fields:
+        _check_oneofs(field.message_type, value.get(field.name))
 
 
 def _fields_of(kind: Any) -> list[str]:
