@@ -137,7 +137,7 @@ impl LogService {
             let answer = Answer { message: response, permit, has_log_slices: !result.is_downloaded };
             return Ok(Fetched { answer, bytes, next_offset });
         }
-        let unpacking = Unpacking { memory, intake: &self.intake(), holder: self.holder() };
+        let unpacking = Unpacking { memory, intake: self.intake(), holder: self.holder() };
         let decoded = unpacking.decode(result.batches, wanted, result.next_offset, bytes_max).await?;
         (response.records, response.unreadable) = (decoded.records, decoded.unreadable);
         response.next_offset = decoded.next_offset.to_wire();

@@ -149,7 +149,7 @@ impl QueueService {
         let mut places = Vec::new();
         for target in queue.dead_letter_queues(&image) {
             let Some(topic) = target.topic(&image).and_then(|name| image.topic(name)) else { continue };
-            let name = if target.group() == target.name() { target.name() } else { topic.name.as_str() };
+            let name = if target.is_attached() { target.name() } else { topic.name.as_str() };
             for partition in 0..topic.partition_count() {
                 places.push(Place {
                     at: v1::DeadCursor { topic: name.to_owned(), partition, ..Default::default() },

@@ -17,6 +17,7 @@ use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicId, TopicName, 
 use crate::calls::FindAssignees;
 use crate::local::NO_NAME;
 use crate::{LocalQueue, QueueService, Worker};
+use highwater_api_log::topics::partitions_of;
 
 /// The queue that a queue group belongs to, as the protocol that has defined it knows it. The workers of the other
 /// protocol may use it too, but decide nothing about its settings.
@@ -201,8 +202,7 @@ impl QueueService {
 
     /// Returns the partitions of a topic; none if it is deleted.
     pub fn partitions_of_topic(&self, topic: TopicId) -> Vec<TopicPartition> {
-        let count = self.router.image().topic_by_id(topic).map_or(0, |found| found.partition_count());
-        (0..count).map(|number| TopicPartition { topic, partition: PartitionId::new(number) }).collect()
+        self.router.image().topic_by_id(topic).map(|found| partitions_of(found)).unwrap_or_default()
     }
 
     /// Creates the queue group of a declared queue in a partition that this node leads, or brings its settings up to date.
@@ -343,7 +343,7 @@ impl QueueService {
         let Some(declared) = self.declared(topic, group).filter(|_| !if_missing) else { return Ok(next) };
         if let Some((setting, advice)) = declared.conflict(&self.router.image(), now, &next) {
             let protocol = declared.protocol();
-            let name = if declared.group() == declared.name() { declared.name() } else { topic };
+            let name = if declared.is_attached() { declared.name() } else { topic };
             return Err(ApiError::invalid(format!(
                 "the setting '{setting}' belongs to the {protocol} queue '{name}'; {advice}"
             )));

@@ -26,9 +26,8 @@ impl QueueService {
         if let Some(start) = request.share_start_offset {
             return self.restart_for_coordinator(&request, start).await;
         }
-        let declared = self
-            .declared(&request.topic, &request.group)
-            .filter(|_| self.may_ask_others() && request.partition.unwrap_or(0) == 0);
+        let may_redeclare = self.may_ask_others() && request.partition.unwrap_or(0) == 0;
+        let declared = if may_redeclare { self.declared(&request.topic, &request.group) } else { None };
         if request.partition.is_some() && declared.is_none() {
             return self.set_in_partitions(&request).await;
         }
@@ -55,8 +54,9 @@ impl QueueService {
         // The node that has forwarded the request may know already that the declaration is deleted.
         let partitions = self.router.image().topic_named(&request.topic).map_or(0, |topic| topic.partition_count());
         let is_whole = request.partition.is_none_or(|partition| partition == 0 && partitions == 1);
-        if let Some(declared) =
-            self.declared(&request.topic, &request.group).filter(|_| self.may_ask_others() && is_whole)
+        if self.may_ask_others()
+            && is_whole
+            && let Some(declared) = self.declared(&request.topic, &request.group)
         {
             return self.delete_declared(&declared, &request).await.map(|()| v1::DeleteQueueResponse::default());
         }
@@ -73,7 +73,8 @@ impl QueueService {
 
     /// Cancels all messages that wait.
     pub async fn purge_queue(&self, request: v1::PurgeQueueRequest) -> Result<v1::PurgeQueueResponse> {
-        let (group, validate_only) = (&GroupId::new(&request.group)?, request.validate_only);
+        let group = &GroupId::new(&request.group)?;
+        let validate_only = request.validate_only;
         let declared = &self.declared(&request.topic, &request.group);
         let takes_all = declared.as_ref().is_some_and(crate::Declared::purges_all);
         let purge = |led: LedPartition| async move {

@@ -116,12 +116,14 @@ impl RelayService {
     }
 
     async fn run_relay(self, node: NodeId, mailbox: Mailbox<Inbound>) {
+        tracing::debug!(%node, "opening the relay to a node");
         let mut sinks = BTreeMap::new();
         let ended = tokio::select! {
             ended = self.relay(node, &mailbox, &mut sinks) => ended,
             () = self.until_cut_off(node) => Ok(()),
         };
         let reason = ended.map_or_else(|error| error.message, |()| format!("node {node} cannot be reached"));
+        tracing::debug!(%node, reason, links = sinks.len(), "the relay to a node has ended");
         locked(&self.state().relays.0).remove(&node);
         sinks.values().for_each(|(sink, _)| sink.detach(&reason));
         turn_away(&mailbox, &reason);

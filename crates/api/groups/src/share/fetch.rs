@@ -183,7 +183,7 @@ impl Source {
     }
 
     const fn has_records(&self) -> bool {
-        self.taking.len() > 0
+        !self.taking.is_empty()
     }
 
     /// With `completes_batch`, the rest of the last batch may exceed `max`, so that it is not sent twice.
@@ -192,7 +192,7 @@ impl Source {
         let (before, terms) = (taking.len(), Terms { batching, settles_by_offset: true, ..Terms::default() });
         queue.take_more(taking, max, &terms, batches).await?;
         let is_complete =
-            matches!(taking.stall, None | Some(Stall::WorkerCap)) && (taking.awaited.is_none() || taking.len() > 0);
+            matches!(taking.stall, None | Some(Stall::WorkerCap)) && (taking.awaited.is_none() || !taking.is_empty());
         if completes_batch
             && taking.len() - before == max
             && let Some(rest) = batches.rest_of_batch(taking)

@@ -78,6 +78,7 @@ pub struct Task<J> {
 impl<J: Send + 'static> Task<J> {
     /// Ends when the writer has been idle for long enough or the node stops, but not while a batch is in flight.
     pub async fn run(mut self, service: LogService, mut writer: impl Writer<Job = J>) {
+        tracing::trace!(partition = %self.partition, "a writer of single messages has started");
         let mut stop = pin!(service.shutdown.requested());
         let mut used_at = service.clock.instant();
         // The timer is not moved for each job, which would cost more than the job.
@@ -96,6 +97,7 @@ impl<J: Send + 'static> Task<J> {
                 () = &mut idle, if !is_busy => {
                     let due = used_at + writer.idle_timeout();
                     if due <= idle.deadline() && self.retire() {
+                        tracing::trace!(partition = %self.partition, "an idle writer of single messages has ended");
                         return;
                     }
                     let next = due.max(idle.deadline() + IDLE_CHECK_INTERVAL);

@@ -45,7 +45,7 @@ impl Leader<'_> {
         // A single request gets what was sent before it. An inspection waits until the queue has read that.
         if self.is_poll
             && taking.stall == Some(Stall::Unscanned)
-            && (taking.len() == 0 || terms.batching == Batching::WithFollowers)
+            && (taking.is_empty() || terms.batching == Batching::WithFollowers)
         {
             self.queue.abandon(std::mem::take(&mut taking)).await;
             records.take();

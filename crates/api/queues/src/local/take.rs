@@ -58,6 +58,10 @@ impl Taking {
     pub const fn len(&self) -> usize {
         self.leases.len()
     }
+
+    pub const fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
 }
 
 impl LocalQueue {

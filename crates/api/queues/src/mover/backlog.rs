@@ -94,7 +94,7 @@ impl HoldUp {
 impl Backlog {
     /// Letters that an earlier mover has left count as held up, until an attempt shows otherwise.
     pub(super) fn new(service: &QueueService, rule: Rule, address: Address, is_resumed: bool) -> Self {
-        let mut links = Links::new(&service, String::new());
+        let mut links = Links::new(service, String::new());
         if let Rule::Exchange(queue, _) = &rule {
             links.on_behalf_of.clone_from(&queue.creator.0);
         }

@@ -3,6 +3,8 @@
 mod connections;
 mod exchanges;
 
+use std::collections::BTreeMap;
+
 use highwater_proto::v1;
 use highwater_service::queues::is_declared_kind;
 use highwater_web::problem::Result;
@@ -81,16 +83,17 @@ impl Page for NamedQueues {
         };
         let request = v1::ListNamedQueuesRequest { with_counts: true, ..Default::default() };
         let queues = visit.client.list_named_queues(request).await?.queues;
-        let listing_of = |queue: &v1::NamedQueue| {
-            let mut listings = visit.summary.queues.values().map(|summary| &summary.listing);
-            listings.find(|it| it.topic == queue.topic() && it.name == queue.name && is_declared_kind(&it.kind))
-        };
+        let listings = visit.summary.queues.values().map(|summary| &summary.listing);
+        let declared: BTreeMap<_, _> = listings
+            .filter(|listing| is_declared_kind(&listing.kind))
+            .map(|listing| ((listing.topic.as_str(), listing.name.as_str()), listing))
+            .collect();
         let rows = list.show(visit, queues, |queue| {
             let flags =
                 [("durable", queue.durable), ("auto-delete", queue.auto_delete), ("exclusive", queue.exclusive)];
             html! {
                 td {
-                    @if let Some(listing) = listing_of(queue) {
+                    @if let Some(listing) = declared.get(&(queue.topic(), queue.name.as_str())) {
                         a href=(Queue::address(&listing.topic, &listing.group)) { (queue.name) }
                     } @else { (queue.name) }
                 }

@@ -120,7 +120,7 @@ impl Leader<'_> {
         let (terms, mut taking) = (Terms { lease_ms: Some(READ_MS), ..Terms::default() }, Taking::default());
         let mut records = Records::within(bytes_max.min(TAKEN_BYTES_MAX), "");
         for round in 0..FIRST_SCANS_MAX {
-            if round >= SCANS_MAX && taking.len() > 0 {
+            if round >= SCANS_MAX && !taking.is_empty() {
                 break;
             }
             let wanted = max - taking.len();

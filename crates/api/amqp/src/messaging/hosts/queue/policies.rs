@@ -33,7 +33,7 @@ impl QueueHost<'_> {
             || old.dead_letter_routing_key != new.dead_letter_routing_key
         {
             self.dead_letters =
-                Mover::new(&self.service, self.store.queue.clone(), Rule::Exchange(queue, self.partition));
+                Mover::new(self.service, self.store.queue.clone(), Rule::Exchange(queue, self.partition));
         }
         Ok(())
     }
