@@ -49,7 +49,9 @@ impl Sizes {
 impl Default for Sizes {
     /// Returns the sizes of a small node.
     fn default() -> Self {
-        let (produce_bytes, answer_bytes, window_bytes) = (64 * MIB, 64 * MIB, 16 * MIB);
+        let produce_bytes = 64 * MIB;
+        let answer_bytes = 64 * MIB;
+        let window_bytes = 16 * MIB;
         Self { produce_bytes, answer_bytes, window_bytes, front_connections: 1_000, node_connections: 1_000, cores: 1 }
     }
 }

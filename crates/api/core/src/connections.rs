@@ -243,7 +243,9 @@ impl Shared {
         peer: SocketAddr,
     ) -> Registration {
         let number = folded(self.clock.unique_id().into_bytes()) & NUMBER_MASK;
-        let (is_encrypted, since, traffic) = (stream.is_encrypted(), self.clock.now(), stream.traffic());
+        let is_encrypted = stream.is_encrypted();
+        let since = self.clock.now();
+        let traffic = stream.traffic();
         locked(&self.connections.0)
             .open
             .insert(number, Arc::new(Open { notes: Arc::clone(&notes), protocol, peer, is_encrypted, since, traffic }));
@@ -268,7 +270,8 @@ impl Service {
     /// Does the same for a worker that sends single requests.
     pub fn note_poll(&self, topic: TopicId, group: &str, name: &str) {
         let Some(notes) = &self.identity().notes else { return };
-        let (mut polls, now) = (locked(&notes.polls), self.clock.instant());
+        let mut polls = locked(&notes.polls);
+        let now = self.clock.instant();
         let known = polls.iter().position(|(it, _)| it.topic == Some(topic) && it.name == name && it.group == group);
         let new = || Work { topic: Some(topic), group: group.to_owned(), name: name.to_owned() };
         let work = known.and_then(|place| polls.remove(place)).map_or_else(new, |(work, _)| work);
@@ -327,7 +330,8 @@ impl Service {
             .iter()
             .map(|(number, it)| (*number, Arc::clone(it), it.traffic.totals()))
             .collect();
-        let (node, started) = (self.router.node().get(), self.clock.instant());
+        let node = self.router.node().get();
+        let started = self.clock.instant();
         if request.with_rates {
             sleep(RATE_INTERVAL).await;
         }

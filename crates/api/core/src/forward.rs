@@ -170,7 +170,8 @@ impl Service {
         Q: Message + Clone + 'static,
         A: Message + Default + 'static,
     {
-        let (image, nodes) = (self.router.image(), self.nodes());
+        let image = self.router.image();
+        let nodes = self.nodes();
         let asks = self.may_ask_others() && image.feature_level() >= level;
         let others = image.nodes().filter(|it| asks && it.node != self.router.node());
         let others: Vec<_> = others.map(|it| Leader { node: it.node, address: it.address.clone() }).collect();

@@ -254,7 +254,8 @@ impl Service {
     /// # Errors
     /// When the user does not exist or the password is wrong.
     pub async fn login_with_password(&self, name: &str, password: &str) -> Result<Login> {
-        let (image, from) = (self.router.image(), self.address());
+        let image = self.router.image();
+        let from = self.address();
         if !image.has_admin() && !self.logins.options.expects_user && image.user(name).is_none() {
             return Ok(Login::Anonymous);
         }

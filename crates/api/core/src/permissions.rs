@@ -117,7 +117,8 @@ impl Service {
     /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn, or the node is cut
     /// off from its cluster and can no longer learn of that.
     pub async fn while_allowed<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let (mut work, mut withdrawal) = (pin!(work), None::<BoxFuture<'_, ApiError>>);
+        let mut work = pin!(work);
+        let mut withdrawal = None::<BoxFuture<'_, ApiError>>;
         std::future::poll_fn(|context| {
             // Most calls end without waiting, and need not watch the metadata. Once they do, the withdrawal comes first,
             // so that a busy stream cannot outrun it.

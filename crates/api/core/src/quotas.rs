@@ -98,7 +98,8 @@ impl Throttle {
 impl Shared {
     /// Notes a new connection, and returns how long it has to wait; `None` if that is too long, and it has to be closed.
     pub fn charge_connection(&self, from: IpAddr) -> Option<Duration> {
-        let (image, ip) = (self.router.image(), from.to_canonical().to_string());
+        let image = self.router.image();
+        let ip = from.to_canonical().to_string();
         let key =
             || (QuotaKind::ConnectionCreationRate, QuotaEntity { ip: Some(ip.clone()), ..QuotaEntity::default() });
         let pause = |limit| self.usage.add_within(PAUSE_MAX, key(), 1, limit, self.clock.instant()).ok();
@@ -187,7 +188,8 @@ impl Service {
         if charged == Ok(Duration::ZERO) {
             return None;
         }
-        let (service, amount) = (self.clone(), amount());
+        let service = self.clone();
+        let amount = amount();
         Some(Box::pin(async move {
             while let Err(excess) = charged
                 && !service.shutdown.is_requested()

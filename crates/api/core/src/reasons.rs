@@ -34,7 +34,8 @@ pub fn pattern(reason: &str) -> impl Iterator<Item = &str> {
 /// Returns the length of the word at the beginning of a text. A word goes on over the punctuation inside of ids, host
 /// names, e-mail addresses and numbers, but does not end with it.
 fn word_bytes(text: &str) -> usize {
-    let (mut end, mut previous) = (0, ' ');
+    let mut end = 0;
+    let mut previous = ' ';
     for (place, letter) in text.char_indices() {
         let is_before_digit = || text.as_bytes().get(place + 1).is_some_and(u8::is_ascii_digit);
         match letter {

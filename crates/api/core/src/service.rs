@@ -355,7 +355,8 @@ impl Service {
             return Err(RouteError::Internal { topic: name }.into());
         }
         let found = self.router.topic(&name)?;
-        let (count, partition) = (found.partition_count(), PartitionId::new(partition));
+        let count = found.partition_count();
+        let partition = PartitionId::new(partition);
         if partition.get() >= count {
             return Err(RouteError::UnknownPartition { topic: name, partition, count }.into());
         }

@@ -71,7 +71,8 @@ impl GroupService {
         commits: &[v1::OffsetCommit],
     ) -> Result<v1::CommitOffsetsResponse> {
         let ends = self.ends_of(commits).await?;
-        let (mut offsets, mut refused) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
+        let mut refused = Vec::new();
         for commit in commits {
             let known = ends.get(&(commit.topic.clone(), commit.partition)).copied();
             match self.new_offset(commit, known) {
@@ -110,7 +111,8 @@ impl GroupService {
     pub(crate) async fn ends(&self, topic: &str, partitions: &[u32]) -> Result<Vec<(u32, OffsetRange)>> {
         let found = self.offsets_at(topic, partitions.iter().copied(), END).await?;
         let range = |found: v1::PartitionOffset| {
-            let (start, end) = (Offset::from_wire(found.log_start), Offset::from_wire(found.high_watermark));
+            let start = Offset::from_wire(found.log_start);
+            let end = Offset::from_wire(found.high_watermark);
             let range = OffsetRange::new(start.unwrap_or(Offset::ZERO), end.unwrap_or(Offset::ZERO));
             (found.partition, range)
         };

@@ -103,7 +103,8 @@ impl GroupService {
         let ends = ranges.iter().map(|(partition, range)| (at(*partition), range.end)).collect();
         let holes = self.cluster_description.holes(ends).await;
         let change = |(partition, range): (u32, OffsetRange)| {
-            let (at, from) = (at(partition), from(partition));
+            let at = at(partition);
+            let from = from(partition);
             let to = found.get(&partition).copied().unwrap_or(range.start);
             let message = v1::SeekChange {
                 topic: target.topic.clone(),

@@ -189,7 +189,8 @@ impl Partitions {
 
     /// Resolves when an alarm has gone off, or the metadata has changed.
     pub fn changed<'a>(&'a self, service: &'a LogService) -> impl Future<Output = ()> + Send + 'a {
-        let (woken, known) = (&self.woken, &self.image);
+        let woken = &self.woken;
+        let known = &self.image;
         async move {
             tokio::select! {
                 biased;

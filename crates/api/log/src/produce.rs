@@ -100,7 +100,8 @@ impl LogService {
         answers: Answers<Vec<v1::ProduceResponse>>,
     ) -> Result<()> {
         let forwarder = self.may_forward().then(|| Forwarder::new(self.clone()));
-        let (service, forwarder) = (&self, forwarder.as_ref());
+        let service = &self;
+        let forwarder = forwarder.as_ref();
         let session = ProduceStream {
             service,
             accepted: requests.then(move |call| service.accept(forwarder, call)).boxed(),
@@ -245,7 +246,8 @@ impl LogService {
             return self.queue_batch(batch, permit).await?.await;
         }
         let mut search = self.search(batch.id, may_forward);
-        let (bytes, mut permit) = (permit.bytes(), Some(permit));
+        let bytes = permit.bytes();
+        let mut permit = Some(permit);
         loop {
             let target = search.next().await?;
             let permit = match permit.take() {
@@ -325,7 +327,8 @@ impl ProduceStream<'_> {
     /// Returns one answer, together with the others that are ready.
     fn gathered(&mut self, first: Answered<AppendAck>) -> Vec<v1::ProduceResponse> {
         let mut next = Some(first);
-        let (mut answers, mut bytes) = (Vec::new(), 0);
+        let mut answers = Vec::new();
+        let mut bytes = 0;
         while let Some(mut answered) = next {
             answered.outcome = answered.outcome.map_err(|error| self.service.located(error));
             let answer = response(answered);

@@ -127,7 +127,8 @@ impl LogService {
         };
         let memory = &self.reader_memory();
         if form != v1::Form::Records {
-            let (bytes, next_offset) = (result.bytes, result.next_offset);
+            let bytes = result.bytes;
+            let next_offset = result.next_offset;
             let sizes = result.batches.iter().map(Bytes::len);
             let permit = match sizes.filter(|bytes| result.is_downloaded || *bytes < COPIED_BELOW_BYTES).sum() {
                 0 => None,

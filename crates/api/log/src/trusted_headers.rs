@@ -57,7 +57,8 @@ impl LogService {
 
     /// Returns `None` if the client may set any header. Whoever may alter the cluster can log in as any user anyway.
     fn guard_of(&self, topic: &Arc<Topic>) -> Option<Guard> {
-        let (user, image) = (self.login().name()?, self.router.image());
+        let user = self.login().name()?;
+        let image = self.router.image();
         let named = image.topology().queue_of_topic(topic.id).or_else(|| image.topology().queues_on(topic.id).next());
         let is_sqs = image.sqs_queue_of_topic(topic.id).is_some()
             || image.topology().queues_on(topic.id).any(|queue| image.sqs_queue_of(queue).is_some());
@@ -92,7 +93,8 @@ impl Guard {
     }
 
     fn refusal(&self, header: &str, reason: &str) -> ApiError {
-        let (user, topic) = (&self.user, &self.topic.name);
+        let user = &self.user;
+        let topic = &self.topic.name;
         let text = format!(
             "user '{user}' may not write this header '{header}' to topic '{topic}', which holds a queue: {reason}; remove \
              the header, or write as a user with the permission 'alter' for the cluster"

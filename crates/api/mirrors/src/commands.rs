@@ -55,7 +55,8 @@ impl MirrorService {
         };
         let topics = request.topics.iter().map(|name| TopicName::new(name)).collect::<Result<_, _>>()?;
         let command = MirrorCommand::Steer(Steering { action, topics, accepts_loss: request.accept_loss });
-        let (records, image) = (self.decide_mirror(&request.name, command.clone())?, self.router.image());
+        let records = self.decide_mirror(&request.name, command.clone())?;
+        let image = self.router.image();
         let name = |record: &MetadataRecord| match record {
             MetadataRecord::TopicMirrored { topic, .. } => Some(image.topic_by_id(*topic)?.name.to_string()),
             _ => None,
@@ -106,7 +107,9 @@ impl MirrorService {
     /// Returns what the controller would decide by the metadata of this node.
     fn decide_mirror(&self, name: &str, command: MirrorCommand) -> Result<Vec<MetadataRecord>> {
         self.require(FeatureLevel::NINETEEN, "a mirror")?;
-        let (now, policy, topic_id) = (self.clock.now(), self.controller.policy(), TopicId::from_bytes([0; 16]));
+        let now = self.clock.now();
+        let policy = self.controller.policy();
+        let topic_id = TopicId::from_bytes([0; 16]);
         let context = Context { now, topic_id, seed: 0, policy, levels: Default::default(), user: None };
         let decision = decide(&self.router.image(), &Command::Mirror { name: name.to_owned(), command }, &context);
         Ok(decision.map_err(|error| refused(&error))?.records)
@@ -129,7 +132,9 @@ fn with_settings(mut config: MirrorConfig, settings: Option<v1::MirrorSettings>)
         password,
     }) = login
     {
-        let (uses_tls, authorities, skips_name_check) = (tls, ca_certificates, skip_host_name_check);
+        let uses_tls = tls;
+        let authorities = ca_certificates;
+        let skips_name_check = skip_host_name_check;
         config.login =
             SourceLogin { uses_tls, authorities, certificate, key, skips_name_check, mechanism, user, password };
     }

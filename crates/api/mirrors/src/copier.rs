@@ -69,7 +69,8 @@ struct Copier {
 
 pub(crate) async fn run(service: MirrorService, name: &str) {
     let Some(mirror) = service.router.image().mirror(name).cloned() else { return };
-    let (board, mut tick_at) = (service.state().mirrors.board(name), service.clock.instant());
+    let board = service.state().mirrors.board(name);
+    let mut tick_at = service.clock.instant();
     let mut copier = Copier {
         service,
         mirror,
@@ -142,7 +143,8 @@ impl Copier {
 
     /// Lets a partition begin again at the end of its log, after a pause.
     fn set_back(&mut self, key: Key, error: SourceError) {
-        let (now, time) = (self.now(), Uptime::now(&self.service.clock));
+        let now = self.now();
+        let time = Uptime::now(&self.service.clock);
         let Some(part) = self.part(key) else { return };
         let is_passing =
             matches!(error.kind, crate::Trouble::Moved | crate::Trouble::Unreachable | crate::Trouble::OutOfRange);
@@ -155,7 +157,8 @@ impl Copier {
         let image = self.service.router.image();
         self.find_parts(&image);
         self.confirm_new_parts();
-        let (now, mut needs_layout) = (self.now(), false);
+        let now = self.now();
+        let mut needs_layout = false;
         for id in self.parts.keys().copied().collect::<Vec<_>>() {
             let Some(part) = self.parts.get_mut(&id).filter(|part| now >= part.retry_at) else { continue };
             needs_layout |= part.stage.copies() && part.route.is_none();
@@ -185,8 +188,11 @@ impl Copier {
     /// Makes the parts those that this node leads now.
     fn find_parts(&mut self, image: &MetadataImage) {
         self.mirror = image.mirror(&self.mirror.name).unwrap_or(&self.mirror).clone();
-        let (mut before, mut all, mut own) = (std::mem::take(&mut self.parts), 0_u64, 0_u64);
-        let (now, mut board) = (self.now(), locked(&self.board));
+        let mut before = std::mem::take(&mut self.parts);
+        let mut all = 0_u64;
+        let mut own = 0_u64;
+        let now = self.now();
+        let mut board = locked(&self.board);
         for (topic, copy) in image.mirrored_topics(&self.mirror.name).filter(|(_, copy)| copy.stage != Stage::Open) {
             for (partition, _) in topic.numbered_partitions() {
                 let id = TopicPartition { topic: topic.id, partition };
@@ -242,7 +248,9 @@ impl Copier {
     fn route(&mut self, layout: SourceResult<Layout>) {
         let is_refused = layout.as_ref().is_err_and(|error| error.kind != crate::Trouble::Unreachable);
         self.layout_from = Some(self.now() + if is_refused { LONG_PAUSE } else { RETRY_PAUSE });
-        let (mut board, now, time) = (locked(&self.board), self.now(), Uptime::now(&self.service.clock));
+        let mut board = locked(&self.board);
+        let now = self.now();
+        let time = Uptime::now(&self.service.clock);
         for (id, part) in self.parts.iter_mut().filter(|(_, part)| part.route.is_none() && part.stage.copies()) {
             let source_id = part.topic.mirrored.as_ref().and_then(|copy| copy.source_id);
             let layout = layout.as_ref().map_err(Clone::clone);

@@ -90,7 +90,8 @@ pub(crate) fn of_node(board: &Board, image: &MetadataImage, mirror: &Mirror, now
 
 /// Adds the problems that follow from the metadata and from the joined status.
 pub(crate) fn complete(status: &mut v1::Mirror, image: &MetadataImage, mirror: &Mirror) {
-    let (name, mut problems) = (&mirror.name, std::mem::take(&mut status.problems));
+    let name = &mirror.name;
+    let mut problems = std::mem::take(&mut status.problems);
     for ((topic, copy), shown) in image.mirrored_topics(name).zip(&status.topics) {
         let topic = &topic.name;
         let again = if mirror.is_standby {
@@ -156,7 +157,8 @@ fn of_routes(image: &MetadataImage) -> Vec<v1::Notice> {
     }
     let notice = |(topic, sender): (TopicId, String)| {
         let topic = image.topic_by_id(topic)?;
-        let (name, mirror) = (&topic.name, &topic.as_copy()?.mirror);
+        let name = &topic.name;
+        let mirror = &topic.as_copy()?.mirror;
         Some(v1::Notice {
             text: format!(
                 "topic '{name}' is a read-only copy, and {sender} leads there: publishers are refused, and dead letters \
@@ -172,7 +174,8 @@ impl MirrorService {
     pub async fn mirror_health(&self) -> v1::ClusterHealthResponse {
         let mut health = v1::ClusterHealthResponse { notices: of_routes(&self.router.image()), ..Default::default() };
         for mirror in Box::pin(self.list_mirrors(v1::ListMirrorsRequest::default())).await.unwrap_or_default().mirrors {
-            let (name, is_paused) = (&mirror.name, mirror.topics.iter().any(|topic| topic.state == "paused"));
+            let name = &mirror.name;
+            let is_paused = mirror.topics.iter().any(|topic| topic.state == "paused");
             if let Some(lag_ms) = mirror.lag_ms.filter(|lag_ms| *lag_ms >= LAG_MS || is_paused) {
                 let records =
                     mirror.lag_records.map_or_else(String::new, |records| format!(" and {}", count(records, "record")));

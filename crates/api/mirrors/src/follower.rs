@@ -115,9 +115,11 @@ struct Follower {
 }
 
 pub(crate) async fn run(service: &MirrorService, name: &str) {
-    let (board, mut follower) = (service.state().mirrors.board(name), Follower::default());
+    let board = service.state().mirrors.board(name);
+    let mut follower = Follower::default();
     loop {
-        let (began, image) = (service.clock.instant(), service.router.image());
+        let began = service.clock.instant();
+        let image = service.router.image();
         match image.mirror(name).filter(|_| service.is_controller()) {
             Some(mirror) => {
                 let began_at = Uptime::now(&service.clock);

@@ -34,7 +34,8 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(dialer: Option<Arc<dyn Dialer>>, mirror: &Mirror) -> Self {
-        let (seeds, login) = (mirror.config.addresses.clone(), mirror.config.login.clone());
+        let seeds = mirror.config.addresses.clone();
+        let login = mirror.config.login.clone();
         let known = Mutex::new(seeds.clone());
         Self { dialer, seeds, login, cluster: mirror.source_cluster.clone(), idle: Mutex::default(), known }
     }

@@ -61,8 +61,8 @@ impl MirrorService {
 /// Lists the patterns that select nothing. A source does not show what the login may not describe.
 fn unmatched(kind: &str, patterns: &Patterns, names: &[String]) -> Vec<v1::MirrorOmission> {
     let unless = if kind == "group" { " whose coordinator is up" } else { "" };
-    let (all, reason) =
-        (["*".to_owned()], format!("the source has no such {kind}{unless}, or the login may not describe it"));
+    let all = ["*".to_owned()];
+    let reason = format!("the source has no such {kind}{unless}, or the login may not describe it");
     let included = if patterns.included.is_empty() { &all[..] } else { &patterns.included };
     let selects_nothing = |pattern: &&String| {
         let selection = Selection::of(&Patterns { included: vec![String::clone(pattern)], excluded: Vec::new() });
@@ -76,8 +76,8 @@ async fn measure(survey: &Survey<'_>, topics: &[SourceTopic]) -> Vec<v1::Planned
     for topic in topics {
         located.extend((0..topic.partitions).map(|number| survey.layout.locate(topic.name.as_str(), topic.id, number)));
     }
-    let (starts, ends) =
-        (survey.link.offsets(Bound::Start, &located).await, survey.link.offsets(Bound::End, &located).await);
+    let starts = survey.link.offsets(Bound::Start, &located).await;
+    let ends = survey.link.offsets(Bound::End, &located).await;
     let mut counts = starts.into_iter().zip(ends).map(|(start, end)| Some(end.ok()?.records_since(start.ok()?)));
     let mut sizes =
         survey.link.at_leaders(&located, |broker, places| broker.sizes(places)).await.into_iter().map(Result::ok);

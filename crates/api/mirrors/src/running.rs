@@ -13,11 +13,11 @@ use highwater_types::TopicPartition;
 
 use crate::MirrorService;
 use crate::link::Link;
-use crate::source::*;
+use crate::source::Dialer;
 use crate::{copier, follower, standby};
 
 /// The interval at which a node looks for new mirrors.
-pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The mirrors as this node runs them.
 #[derive(Debug, Default)]
@@ -55,7 +55,8 @@ impl Mirrors {
 impl MirrorService {
     /// Runs this node's part of each mirror.
     pub async fn run_mirrors(self) {
-        let (mut runs, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut runs = FuturesUnordered::new();
+        let mut running = BTreeSet::new();
         loop {
             if runs.is_empty() {
                 self.router.until(|image| image.mirrors().len() > 0).await;

@@ -82,9 +82,11 @@ impl MirrorService {
         let request: Request = wire::decode(FORMAT, request).map_err(|error| ApiError::invalid(error.to_string()))?;
         // An older node would not tell the state of the queues that it leads.
         self.require(FeatureLevel::NINETEEN, "the source of a standby")?;
-        let (image, router) = (self.router.image(), self.router.clone());
+        let image = self.router.image();
+        let router = self.router.clone();
         if image.feature_level() > request.level {
-            let (ours, theirs) = (image.feature_level(), request.level);
+            let ours = image.feature_level();
+            let theirs = request.level;
             return Err(ApiError::invalid(format!(
                 "the source has feature level {ours}, and the standby {theirs}; upgrade the standby"
             )));
@@ -103,10 +105,12 @@ impl MirrorService {
             for KnownQueues { topic, partition, revision: known } in request.queues {
                 let handle = router.open_partition(TopicPartition { topic, partition: PartitionId::new(partition) });
                 let state = handle.filter(|it| it.leadership().serves_writes && it.leads()).map(|handle| {
-                    let (log_start, queues) = (handle.watermarks().log_start, handle.state_for_standby());
+                    let log_start = handle.watermarks().log_start;
+                    let queues = handle.state_for_standby();
                     let revision = number(queues.revision());
                     let image = (known != Some(revision)).then(|| queues.to_bytes());
-                    let (has_leases, end) = (LocalQueue::any_has_leases(&handle), handle.watermarks().committed);
+                    let has_leases = LocalQueue::any_has_leases(&handle);
+                    let end = handle.watermarks().committed;
                     let image_bytes = image.as_ref().map_or(0, Bytes::len);
                     QueueState { is_led: true, revision, image, log_start, end, has_leases, image_bytes }
                 });

@@ -51,10 +51,12 @@ impl MirrorService {
     }
 
     pub(crate) fn local_status(&self, image: &MetadataImage, mirror: &Mirror) -> v1::Mirror {
-        let (board, now) = (self.state().mirrors.board(&mirror.name), Uptime::now(&self.clock));
+        let board = self.state().mirrors.board(&mirror.name);
+        let now = Uptime::now(&self.clock);
         let board = locked(&board);
         let partition = |topic: &Topic, copy: &Mirrored, id: TopicPartition| {
-            let (number, progress) = (id.partition.get(), board.partitions.get(&id));
+            let number = id.partition.get();
+            let progress = board.partitions.get(&id);
             let end = copy.ends.get(number as usize).copied().or(progress.and_then(|it| it.end));
             let polled = board
                 .report

@@ -56,8 +56,9 @@ impl Survey<'_> {
         known: &mut KnownSettings,
         audit_topic: Option<&str>,
     ) -> SourceResult<(Vec<SourceTopic>, Vec<v1::MirrorOmission>)> {
-        let (selection, mut candidates, mut omissions) =
-            (Selection::of(&self.mirror.config.topics), Vec::new(), Vec::new());
+        let selection = Selection::of(&self.mirror.config.topics);
+        let mut candidates = Vec::new();
+        let mut omissions = Vec::new();
         for (text, found) in &self.layout.topics {
             let Ok(found) = found else { continue };
             let name = TopicName::new(text).ok().filter(|name| !is_internal(name));
@@ -141,8 +142,10 @@ impl Survey<'_> {
             }
             listed => listed?,
         };
-        let (topics, groups) = (Selection::of(&self.mirror.config.topics), Selection::of(&self.mirror.config.groups));
-        let (mut rules, mut omissions) = (Vec::new(), Vec::new());
+        let topics = Selection::of(&self.mirror.config.topics);
+        let groups = Selection::of(&self.mirror.config.groups);
+        let mut rules = Vec::new();
+        let mut omissions = Vec::new();
         for rule in listed {
             let mut omit = |text: &str, reason: &str| omissions.push(omission("acl", self.link.cleaned(text), reason));
             let Ok(rule) = rule.inspect_err(|text| omit(text, "Highwater has no such rule")) else { continue };

@@ -85,7 +85,9 @@ pub(crate) struct Stored {
 
 /// Returns the whole batches of an answer that end after `from`, or why it cannot be read.
 pub(crate) fn stored(fetched: &Fetched, from: Offset) -> Result<Vec<Stored>, String> {
-    let (mut rest, mut end, mut all) = (fetched.batches.clone(), Offset::ZERO, Vec::new());
+    let mut rest = fetched.batches.clone();
+    let mut end = Offset::ZERO;
+    let mut all = Vec::new();
     let mut waiting = fetched.aborted.clone();
     waiting.sort_unstable_by(|one, other| other.cmp(one));
     let mut aborting = BTreeSet::new();
@@ -132,7 +134,8 @@ fn next_batch(rest: &mut Bytes) -> Option<Bytes> {
 pub(crate) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Timestamp) -> Result<Translated, Stop> {
     let absent = if rules.is_stream { Absent::Erased } else { Absent::Holes };
     let mut done = Translated { has_removed: cursor.from > cursor.next, cursor, batches: Vec::new() };
-    let (mut last_time, copied_end) = (now, done.cursor.next);
+    let mut last_time = now;
+    let copied_end = done.cursor.next;
     for Stored { header, committed } in stored(fetched, done.cursor.from)? {
         let cursor = &mut done.cursor;
         let is_sparse = header.base_offset > cursor.from || (header.is_compacted() && !header.is_control);

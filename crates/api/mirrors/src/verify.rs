@@ -35,7 +35,8 @@ impl MirrorService {
     }
 
     async fn compare_here(&self, request: &v1::ReadMirrorComparisonRequest) -> Result<v1::MirrorComparison> {
-        let (mirror, topic) = (self.mirror(&request.name)?, self.router.topic(&TopicName::new(&request.topic)?)?);
+        let mirror = self.mirror(&request.name)?;
+        let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
         let copy = topic.mirrored.as_deref().filter(|copy| copy.mirror == mirror.name);
         let copy =
             copy.ok_or_else(|| ApiError::invalid(format!("mirror '{}' has no topic '{}'", mirror.name, topic.name)))?;
@@ -43,7 +44,8 @@ impl MirrorService {
         if request.queues {
             return Box::pin(self.compare_queues(&mirror, &topic, request.partition)).await;
         }
-        let (marks, offset) = (handle.watermarks(), |value| Offset::new(value).unwrap_or(Offset::MAX));
+        let marks = handle.watermarks();
+        let offset = |value| Offset::new(value).unwrap_or(Offset::MAX);
         let end = copy.ends.get(request.partition as usize).map_or(marks.committed, |end| end.copied);
         let until = request.until.map_or(end, |until| offset(until).min(end));
         let mut wanted = OffsetRange::new(offset(request.from).max(marks.log_start).min(until), until);
@@ -110,8 +112,8 @@ impl MirrorService {
             return Ok(None);
         }
         let rate = usize::try_from(mirror.config.rate).ok().filter(|rate| *rate > 0).unwrap_or(usize::MAX);
-        let (from, limits) =
-            ([(place, wanted.start)], FetchLimits { bytes: PART_BYTES.min(rate), wait: Duration::ZERO });
+        let from = [(place, wanted.start)];
+        let limits = FetchLimits { bytes: PART_BYTES.min(rate), wait: Duration::ZERO };
         let mut answer = link.call(&address, &from[..], move |broker, from| broker.fetch(from, limits)).await?;
         let bytes: usize = answer.iter().flatten().map(|fetched| fetched.batches.len()).sum();
         tokio::time::sleep(Duration::from_millis((bytes.saturating_mul(1_000) / rate) as u64).min(PAUSE_MAX)).await;
@@ -143,7 +145,8 @@ fn compare(
     may_lack: bool,
     counts: &mut v1::MirrorComparison,
 ) -> Result<(), String> {
-    let (mut here, mut there) = (ours.next().transpose()?, theirs.next().transpose()?);
+    let mut here = ours.next().transpose()?;
+    let mut there = theirs.next().transpose()?;
     while here.is_some() || there.is_some() {
         let [own, other] = [&here, &there].map(|record| record.as_ref().map_or(Offset::MAX, |record| record.offset));
         match own.cmp(&other) {

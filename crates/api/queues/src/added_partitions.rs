@@ -26,7 +26,9 @@ const EXTENSION_DELAY: Duration = Duration::from_millis(100);
 impl Worker {
     /// Returns the topic when it has more partitions, and the group of this worker is in them.
     pub(crate) async fn until_grown(&self) -> Arc<Topic> {
-        let (router, id, known) = (&self.service.router, self.topic.id, self.topic.partition_count());
+        let router = &self.service.router;
+        let id = self.topic.id;
+        let known = self.topic.partition_count();
         router.until(|image| image.topic_by_id(id).is_some_and(|it| it.partition_count() > known)).await;
         sleep(EXTENSION_DELAY).await;
         let grown = Arc::clone(router.image().topic_by_id(id).unwrap_or(&self.topic));
@@ -41,7 +43,8 @@ impl Worker {
 impl QueueService {
     /// Creates the queue groups of a topic in its new partitions, so that retention, purges and pauses cover their messages.
     pub async fn extend_queues(&self, added: &[TopicPartition]) {
-        let (node, image) = (self.as_node().into_entry_node(), self.router.image());
+        let node = self.as_node().into_entry_node();
+        let image = self.router.image();
         let extend = async {
             for partitions in added.chunk_by(|one, next| one.topic == next.topic) {
                 let Some(topic) = partitions.first().and_then(|at| image.topic_by_id(at.topic)) else { continue };
@@ -72,7 +75,9 @@ impl QueueService {
         let pause =
             first.partitions.first().and_then(|it| it.pause.as_ref()).filter(|it| it.by() == v1::PausedBy::Operator);
         let extend = |number: u32| async move {
-            let (topic, group, partition) = (first.topic.clone(), first.group.clone(), Some(number));
+            let topic = first.topic.clone();
+            let group = first.group.clone();
+            let partition = Some(number);
             let set = v1::SetQueueRequest {
                 topic,
                 group,
@@ -104,7 +109,8 @@ impl QueueService {
             // In its first partitions, a share group may also begin at the end.
             let is_added = queue.share_first_partitions.is_none_or(|first| found.partition >= first);
             let unseen = if is_added { found.offset.abs_diff(found.log_start) } else { 0 };
-            let (partition, log_end) = (found.partition, found.offset);
+            let partition = found.partition;
+            let log_end = found.offset;
             queue.partitions.push(v1::QueuePartition {
                 partition,
                 waiting: unseen,

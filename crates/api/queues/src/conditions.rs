@@ -60,8 +60,10 @@ impl QueueService {
             let Conditions { queues, is_incomplete } = self.led_conditions().await;
             return Ok(v1::ListQueueConditionsResponse { conditions: queues, is_incomplete });
         }
-        let (group, image) = (&GroupId::new(&request.group)?, self.router.image());
-        let (topic, targets) = (&self.router.topic(&TopicName::new(&request.topic)?)?, &Targets::of(&image));
+        let group = &GroupId::new(&request.group)?;
+        let image = self.router.image();
+        let topic = &self.router.topic(&TopicName::new(&request.topic)?)?;
+        let targets = &Targets::of(&image);
         let declared = &Declared::of(&image, topic.id, group.as_str());
         let examine = |led: LedPartition| async move {
             let examined = led.examine(group, declared.as_ref(), targets, (None, true), self.clock.now()).await;
@@ -80,7 +82,8 @@ impl QueueService {
 
     /// Returns the conditions of all queues with open messages, whether the client may see them or not.
     pub(crate) async fn all_conditions(&self) -> Conditions {
-        let (node, request) = (self.as_node(), v1::ListQueueConditionsRequest::default());
+        let node = self.as_node();
+        let request = v1::ListQueueConditionsRequest::default();
         let others =
             node.ask_other_nodes(FeatureLevel::SIXTEEN, methods::LIST_QUEUE_CONDITIONS, &request, NODE_TIMEOUT);
         let (mut all, (answers, silent)) = tokio::join!(self.led_conditions(), others);
@@ -93,19 +96,26 @@ impl QueueService {
 
     /// Does the same for this node. Of the workers of a queue, only the one that has been silent longest is included.
     pub(crate) async fn led_conditions(&self) -> Conditions {
-        let (image, known) = (self.router.image(), locked(&self.state().oldest.0).clone());
-        let (targets, deadline) = (Targets::of(&image), self.clock.instant() + READ_TIME_MAX);
-        let (mut all, mut seen, mut reads) = (Conditions::default(), BTreeMap::new(), 0);
+        let image = self.router.image();
+        let known = locked(&self.state().oldest.0).clone();
+        let targets = Targets::of(&image);
+        let deadline = self.clock.instant() + READ_TIME_MAX;
+        let mut all = Conditions::default();
+        let mut seen = BTreeMap::new();
+        let mut reads = 0;
         for (at, handle) in self.router.open_partitions() {
             let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
                 continue;
             };
-            let (queues, led) = (handle.queues().image(), LedPartition { number: at.partition, handle });
+            let queues = handle.queues().image();
+            let led = LedPartition { number: at.partition, handle };
             let scope = led.handle.scope();
             let has_messages = |queue| scope.call(|| led.handle.open_messages(queue) > 0).unwrap_or(false);
             for (group, _) in queues.queues().filter(|(_, queue)| has_messages(*queue)) {
-                let (key, declared) = ((at, group.clone()), Declared::of(&image, at.topic, group.as_str()));
-                let (old, may_read) = (known.get(&key), reads < READS_MIN || self.clock.instant() < deadline);
+                let key = (at, group.clone());
+                let declared = Declared::of(&image, at.topic, group.as_str());
+                let old = known.get(&key);
+                let may_read = reads < READS_MIN || self.clock.instant() < deadline;
                 let examined = led.examine(group, declared.as_ref(), &targets, (old, may_read), self.clock.now());
                 let Some((mut condition, head)) = scope.run(examined).await.flatten() else { continue };
                 reads += usize::from(head.as_ref().map(Arc::as_ptr) != old.map(Arc::as_ptr));
@@ -153,7 +163,8 @@ impl LedPartition {
         let queue = image.queue(group)?;
         let (oldest, holders) = self.oldest_and_holders(group, queue).await;
         // Without workers, one message that was published straight to a dead-letter queue would stay its oldest.
-        let (used, last) = (self.use_of(group), self.handle.last_stable().saturating_sub(1));
+        let used = self.use_of(group);
+        let last = self.handle.last_stable().saturating_sub(1);
         let serves_amqp = declared.is_some_and(|declared| targets.serves_amqp(declared));
         let newest = (serves_amqp && !used.has_workers).then_some(last);
         let newest = newest.filter(|last| oldest != Some(*last) && !queue.is_done(*last));
@@ -190,7 +201,8 @@ impl LedPartition {
 
     /// Returns the first open message that is not known to be delayed, and the clients that have messages.
     async fn oldest_and_holders(&self, group: &GroupId, queue: &Queue) -> (Option<Offset>, Vec<Holder>) {
-        let (queues, open) = (self.handle.queues(), OffsetRange::new(queue.first_open(), self.handle.last_stable()));
+        let queues = self.handle.queues();
+        let open = OffsetRange::new(queue.first_open(), self.handle.last_stable());
         let first = self.offsets_in(open, 1, |offset| queue.first_unfinished(offset)).first().copied();
         let Some(load) = queues.activity().load(group).filter(|load| load.delayed > 0 || load.leased > 0) else {
             return (first, Vec::new());

@@ -17,7 +17,8 @@ pub(crate) fn stuck_text(worker: &v1::QueueConsumer) -> String {
     let others = worker.connections.iter().map(|it| it.address.as_str()).filter(|it| !worker.name.contains(it));
     let addresses: Vec<&str> = others.take(ADDRESSES_MAX).collect();
     let at = if addresses.is_empty() { String::new() } else { format!(" at {}", addresses.join(", ")) };
-    let (messages, silence) = (count(worker.unacked, "message"), rounded_duration(worker.silent_ms));
+    let messages = count(worker.unacked, "message");
+    let silence = rounded_duration(worker.silent_ms);
     let name = if worker.name == SQS_GROUP { "a client of SQS" } else { &worker.name };
     format!("{name}{at} holds {messages} and has settled none for {silence}")
 }
@@ -34,8 +35,8 @@ impl QueueService {
         let request = v1::ListClientsRequest { with_rates: false, topic: topic.to_owned(), group: group.to_owned() };
         let listed = self.as_node().list_clients(request).await?;
         for mut connection in listed.connections {
-            let (current, former) =
-                (std::mem::take(&mut connection.workers), std::mem::take(&mut connection.former_workers));
+            let current = std::mem::take(&mut connection.workers);
+            let former = std::mem::take(&mut connection.former_workers);
             for name in &current {
                 workers
                     .entry(name.clone())

@@ -61,11 +61,15 @@ impl QueueService {
     }
 
     async fn list_places(&self, request: &v1::ListDeadRequest, places: Vec<Place>) -> Result<v1::ListDeadResponse> {
-        let (max, mut all, mut bytes) = (messages_max(request.messages_max, request.with_records), Vec::new(), 0);
+        let max = messages_max(request.messages_max, request.with_records);
+        let mut all = Vec::new();
+        let mut bytes = 0;
         // The position behind each message.
         let mut cursors = Vec::new();
         let list = |place: Place| async move { (self.list_place(request, &place).await, place) };
-        let (mut parts, mut next, mut is_first) = (stream::iter(places).map(list).buffered(CALLS_MAX), None, true);
+        let mut parts = stream::iter(places).map(list).buffered(CALLS_MAX);
+        let mut next = None;
+        let mut is_first = true;
         while next.is_none()
             && all.len() <= max
             && bytes <= ANSWER_BYTES
@@ -98,7 +102,8 @@ impl QueueService {
     }
 
     async fn list_place(&self, request: &v1::ListDeadRequest, place: &Place) -> Result<v1::ListDeadResponse> {
-        let (topic, filter) = (place.topic.clone(), Some(place.filter()));
+        let topic = place.topic.clone();
+        let filter = Some(place.filter());
         let group = place.group.clone();
         let part = &v1::ListDeadRequest { topic, group, filter, from: None, ..request.clone() };
         let list = |led: LedPartition| async move { led.list_dead(self, part).await };
@@ -227,8 +232,9 @@ impl QueueService {
             }
             if let [one, other] = filled[..] {
                 let name = |place: &Place| self.declared(&place.topic, &place.group).map(|it| it.name().to_owned());
-                let (origin, one, other) =
-                    (&one.filter.died_in, name(one).unwrap_or_default(), name(other).unwrap_or_default());
+                let origin = &one.filter.died_in;
+                let one = name(one).unwrap_or_default();
+                let other = name(other).unwrap_or_default();
                 return Err(ApiError::invalid(printable(&format!(
                     "the dead letters of '{origin}' lie in both '{one}' and '{other}', which may hold copies of the same \
                      message; redrive one of these queues, with the condition died-in={origin}, and drop the copies in the other"
@@ -259,7 +265,8 @@ impl LedPartition {
         service: &QueueService,
         request: &v1::ListDeadRequest,
     ) -> Result<v1::ListDeadResponse> {
-        let (max, group) = (messages_max(request.messages_max, request.with_records), GroupId::new(&request.group)?);
+        let max = messages_max(request.messages_max, request.with_records);
+        let group = GroupId::new(&request.group)?;
         let wanted = Wanted::parse(request.filter.as_ref())?;
         let found = self.find_dead(service, (&request.topic, &group), &wanted, max).await?;
         let offsets: Vec<Offset> = found.messages.iter().map(|(offset, _)| *offset).collect();

@@ -173,7 +173,8 @@ impl Declared {
         if now.lease_ms != next.lease_ms && !next.lease_ms.is_multiple_of(1_000) && self.for_sqs(image).is_some() {
             return Some(("lease", "it has to be whole seconds"));
         }
-        let (attempts, on_expiry) = (now.attempts_max != next.attempts_max, now.on_expiry != next.on_expiry);
+        let attempts = now.attempts_max != next.attempts_max;
+        let on_expiry = now.on_expiry != next.on_expiry;
         let settings: &[_] = match self {
             Self::Amqp(queue) => &[
                 (

@@ -18,7 +18,8 @@ pub(crate) type Candidates = Vec<(Timestamp, RangeSet)>;
 
 /// Returns those that may be among the first `max` messages from an offset on. `delayed` is the filter of the request.
 pub(crate) fn candidates(leases: &LeaseTable, delayed: Option<bool>, from: Offset, max: usize) -> Candidates {
-    let (on_disk, wanted) = (leases.delayed_on_disk(), OffsetRange::new(from, Offset::MAX));
+    let on_disk = leases.delayed_on_disk();
+    let wanted = OffsetRange::new(from, Offset::MAX);
     match delayed {
         Some(false) => Vec::new(),
         Some(true) => {

@@ -46,7 +46,8 @@ impl QueueService {
     pub async fn set_queue_history(&self, request: v1::SetQueueHistoryRequest) -> Result<v1::SetQueueHistoryResponse> {
         let v1::SetQueueHistoryRequest { topic: name, group, keep_ms } = request;
         let topic = self.router.topic(&TopicName::new(&name)?)?;
-        let (topic_name, partition) = (name.clone(), Some(0));
+        let topic_name = name.clone();
+        let partition = Some(0);
         self.describe_queue(v1::DescribeQueueRequest { topic: topic_name, group: group.clone(), partition }).await?;
         let is_own = self.declared(&name, &group).is_some_and(|queue| !queue.is_adopted());
         let kept_ms = topic.settings.retention_ms();

@@ -103,7 +103,8 @@ impl QueueService {
 impl LedPartition {
     async fn describe(&self, request: &v1::DescribeQueueRequest, now: Timestamp) -> Result<v1::DescribeQueueResponse> {
         let group = GroupId::new(&request.group)?;
-        let (partition, handle) = (self.number.get(), self.handle.clone());
+        let partition = self.number.get();
+        let handle = self.handle.clone();
         let workers = self.handle.queues().activity().workers(&group);
         let described = self.handle.queues().inspect(&group, move |leases, queue, context| {
             let stats = leases.stats(queue, context, &handle.holes());
@@ -158,7 +159,8 @@ impl LedPartition {
     async fn peek(&self, request: &v1::PeekQueueRequest, max: usize) -> Result<v1::PeekQueueResponse> {
         let group = GroupId::new(&request.group)?;
         let from = request.from.map_or(Ok(Offset::ZERO), offset_of)?;
-        let (partition, delayed) = (self.number.get(), request.delayed);
+        let partition = self.number.get();
+        let delayed = request.delayed;
         let peeked = self.handle.queues().inspect(&group, move |leases, queue, context| {
             let peeked = match delayed {
                 None => leases.peek(from, max, context),

@@ -32,7 +32,8 @@ impl QueueService {
         mut request: v1::DescribeMessageRequest,
     ) -> Result<v1::DescribeMessageResponse> {
         self.require(FeatureLevel::FOUR, "the status of a job")?;
-        let (group, offset) = (&GroupId::new(&request.group)?, offset_of(request.offset)?);
+        let group = &GroupId::new(&request.group)?;
+        let offset = offset_of(request.offset)?;
         let mut left = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
         let name = TopicName::new(&request.topic)?;
         let topic_id = self.identify_topic(&name, &request.topic_id).await?;
@@ -41,7 +42,8 @@ impl QueueService {
             left -= wait;
             request.wait_ms_max = u32::try_from(wait.as_millis()).unwrap_or(0);
             let local = |led| self.describe_led_message(led, group, offset, wait);
-            let (topic, method) = (&request.topic, methods::DESCRIBE_MESSAGE);
+            let topic = &request.topic;
+            let method = methods::DESCRIBE_MESSAGE;
             let answer = tokio::select! {
                 answer = self.at_partition(topic, request.partition, method, &request, local) => answer,
                 () = self.shutdown.requested() => return Err(ApiError::shutting_down()),

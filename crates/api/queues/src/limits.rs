@@ -38,7 +38,8 @@ impl<M: Message> Part<M> {
     /// Joins the answers of partitions in order, up to the first that is incomplete: the client continues after the
     /// last message.
     pub(crate) fn joined(parts: impl IntoIterator<Item = Self>, max: usize) -> Self {
-        let (mut messages, mut has_more) = (Vec::new(), false);
+        let mut messages = Vec::new();
+        let mut has_more = false;
         for part in parts {
             if has_more || messages.len() >= max {
                 has_more |= !part.messages.is_empty();

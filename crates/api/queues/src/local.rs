@@ -66,7 +66,8 @@ impl LocalQueue {
 
     /// Returns whether a worker has a message of any queue of a partition.
     pub fn any_has_leases(partition: &PartitionHandle) -> bool {
-        let (image, activity) = (partition.queues().image(), partition.queues().activity());
+        let image = partition.queues().image();
+        let activity = partition.queues().activity();
         image.queues().filter_map(|(group, _)| activity.load(group)).any(|load| load.leased > 0)
     }
 
@@ -185,7 +186,8 @@ impl LocalQueue {
     }
 
     async fn purge_with(&self, command: impl Fn() -> Command) -> Result<u64> {
-        let (mut purged, mut has_more) = (0, true);
+        let mut purged = 0;
+        let mut has_more = true;
         while has_more {
             (purged, has_more) = match self.ask(command()).await {
                 Ok(Answer::Purge(step)) => (purged + step.messages as u64, step.has_more),

@@ -38,8 +38,8 @@ impl QueueService {
         let locate = |led: LedPartition| async move { led.locate(self, request).await };
         let merge = |answers: Vec<v1::LocateResponse>| {
             let has_more = answers.iter().any(|answer| answer.has_more);
-            let (searched, has_older) =
-                (answers.iter().map(|it| it.searched).sum(), answers.iter().any(|it| it.has_older));
+            let searched = answers.iter().map(|it| it.searched).sum();
+            let has_older = answers.iter().any(|it| it.has_older);
             let mut messages: Vec<_> = answers.into_iter().flat_map(|answer| answer.messages).collect();
             let timestamp = |message: &v1::LocatedMessage| message.record.as_ref()?.timestamp_ms;
             messages.sort_by_key(|message| Reverse(timestamp(message)));
@@ -65,7 +65,8 @@ impl QueueService {
 
 impl LedPartition {
     async fn locate(&self, service: &QueueService, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
-        let (mut answer, mut freed) = (v1::LocateResponse::default(), None);
+        let mut answer = v1::LocateResponse::default();
+        let mut freed = None;
         let ids = Ids::of_topic(&*service.router.topic(&TopicName::new(&request.topic)?)?);
         let records = match (request.offset, self.offset_of_sqs_id(service, request)) {
             (Some(offset), _) => self.record_at(offset_of(offset)?).await?,
@@ -84,7 +85,8 @@ impl LedPartition {
             }
             _ => return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id")),
         };
-        let (mut messages, partition) = (Vec::with_capacity(records.len()), self.number.get());
+        let mut messages = Vec::with_capacity(records.len());
+        let partition = self.number.get();
         for record in records {
             let groups = self.statuses(service, &request.topic, &record).await?;
             let is_freed = freed == Some(record.offset);

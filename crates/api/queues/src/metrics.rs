@@ -35,11 +35,15 @@ impl Source for QueueSource {
 
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
         Box::pin(async {
-            let (image, conditions) = (self.0.router.image(), self.0.led_conditions().await.queues);
+            let image = self.0.router.image();
+            let conditions = self.0.led_conditions().await.queues;
             let conditions: BTreeMap<_, _> =
                 conditions.iter().map(|it| ((&*it.topic, &*it.group, it.partition), it)).collect();
-            let (mut named, no_condition) = (Named::new(), v1::QueueCondition::default());
-            let (mut metrics, mut activities, mut count) = (METRICS, ACTIVITY_METRICS, 0);
+            let mut named = Named::new();
+            let no_condition = v1::QueueCondition::default();
+            let mut metrics = METRICS;
+            let mut activities = ACTIVITY_METRICS;
+            let mut count = 0;
             let mut deleted =
                 Family::counter("queue_messages_deleted", "Messages that ended without an ack, by reason");
             for (at, handle) in self.0.router.open_partitions() {
@@ -53,9 +57,10 @@ impl Source for QueueSource {
                         continue;
                     }
                     let condition = conditions.get(&(topic.name.as_str(), group.as_str(), at.partition.get()));
-                    let (condition, names) =
-                        (condition.copied().unwrap_or(&no_condition), listing(&image, topic, group.as_str()));
-                    let (topic, partition) = (topic.name.to_string(), at.partition.to_string());
+                    let condition = condition.copied().unwrap_or(&no_condition);
+                    let names = listing(&image, topic, group.as_str());
+                    let topic = topic.name.to_string();
+                    let partition = at.partition.to_string();
                     let place = [("topic", topic), ("partition", partition), ("group", group.to_string())];
                     for (reason, messages) in queue.deleted_counts().into_iter().filter(|(_, messages)| *messages > 0) {
                         let [topic, partition, group] = place.clone();
@@ -124,13 +129,14 @@ impl Named {
             QueueRole::Retry => "retry",
         };
         let place = [("topic", topic), ("partition", partition), ("group", group), ("queue", name)];
-        let (labels, [topic, partition, group, queue]) = (Labels::new(place.clone()), place);
+        let labels = Labels::new(place.clone());
+        let [topic, partition, group, queue] = place;
         self.info.push(
             Labels::new([topic, partition, group, queue, ("kind", kind), ("vhost", vhost), ("role", role.to_owned())]),
             true,
         );
-        let (seconds, holder) =
-            (|ms: Option<u64>| Duration::from_millis(ms.unwrap_or(0)).as_secs_f64(), condition.holders.first());
+        let seconds = |ms: Option<u64>| Duration::from_millis(ms.unwrap_or(0)).as_secs_f64();
+        let holder = condition.holders.first();
         self.age.push(labels.clone(), seconds(condition.oldest_age_ms));
         self.silence.push(labels.clone(), seconds(holder.map(|it| it.silent_ms)));
         self.stuck.push(labels, holder.is_some_and(|it| it.is_stuck));

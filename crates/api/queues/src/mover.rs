@@ -263,7 +263,8 @@ impl Mover {
             self.queue.note_copies(target, deaths).await?;
         }
         self.backlogs.retain(|_, backlog| !backlog.is_empty());
-        let (bytes_max, mut revived) = (MOVED_MAX.1 / self.backlogs.len().max(1), Vec::new());
+        let bytes_max = MOVED_MAX.1 / self.backlogs.len().max(1);
+        let mut revived = Vec::new();
         for backlog in self.backlogs.values_mut().filter(|backlog| backlog.is_idle()) {
             revived.extend(backlog.send(&self.queue, &mut self.records, bytes_max).await?);
         }
@@ -294,7 +295,8 @@ impl Mover {
                 revived,
             )
         });
-        let ((new, revived), mut bytes) = (changes.await?, 0);
+        let (new, revived) = changes.await?;
+        let mut bytes = 0;
         revived.into_iter().for_each(|offset| self.forget(offset));
         for (count, death) in new.into_iter().enumerate() {
             if count == MOVED_MAX.0 || bytes >= MOVED_MAX.1 || !self.may_route() {

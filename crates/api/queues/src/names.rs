@@ -37,7 +37,9 @@ pub fn listing(image: &MetadataImage, topic: &Topic, group: &str) -> v1::QueueLi
         None => (OWN_KIND, String::new(), None),
     };
     let name = declared.as_ref().map_or(group, Declared::name).to_owned();
-    let (topic, group, kind) = (topic.name.to_string(), group.to_owned(), kind.to_owned());
+    let topic = topic.name.to_string();
+    let group = group.to_owned();
+    let kind = kind.to_owned();
     v1::QueueListing { topic, group, name, kind, vhost, ttl_ms, counts: None, stream }
 }
 
@@ -83,7 +85,8 @@ impl QueueService {
 
     /// Returns the one queue that a name stands for.
     pub async fn lookup_queue(&self, request: v1::LookupQueueRequest) -> Result<v1::QueueListing> {
-        let (image, name) = (self.router.image(), request.name.as_str());
+        let image = self.router.image();
+        let name = request.name.as_str();
         let is_wanted = |vhost: &str| request.vhost.as_ref().is_none_or(|wanted| wanted == vhost);
         let named: Vec<_> = image
             .topology()
@@ -145,7 +148,8 @@ fn ambiguous(name: &str, queues: &[v1::QueueListing]) -> ApiError {
         format!("'{} --group {}'", shell_word(topic), shell_word(&it.group))
     };
     let options = queues.iter().take(NAMED_MAX).map(option);
-    let (options, more) = (options.collect::<Vec<_>>().join(", "), if queues.len() > NAMED_MAX { ", …" } else { "" });
+    let options = options.collect::<Vec<_>>().join(", ");
+    let more = if queues.len() > NAMED_MAX { ", …" } else { "" };
     let vhost = if queues.iter().any(|it| it.kind == AMQP_KIND) { "the virtual host, or " } else { "" };
     let text = format!(
         "'{name}' stands for {}; name {vhost}the topic and the group: {options}{more}",

@@ -123,7 +123,8 @@ impl QueueService {
 
     /// Changes the time at which a message is delivered.
     pub async fn reschedule_message(&self, request: v1::RescheduleRequest) -> Result<v1::RescheduleResponse> {
-        let (offset, deliver_at) = (offset_of(request.offset)?, Timestamp::from_ms(request.deliver_at_ms));
+        let offset = offset_of(request.offset)?;
+        let deliver_at = Timestamp::from_ms(request.deliver_at_ms);
         let command = Command::Reschedule { offset, deliver_at };
         self.run_command(methods::RESCHEDULE, &request, &request.group, command).await
     }
@@ -240,7 +241,8 @@ async fn set_in(
     led: &LedPartition,
     request: &v1::SetQueueRequest,
 ) -> Result<v1::SetQueueResponse> {
-    let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
+    let group = GroupId::new(&request.group)?;
+    let queues = led.handle.queues();
     let now = queues.config(&group);
     // The host of a further partition may not have created the group yet.
     let declared = service.declared(&request.topic, &request.group).filter(|_| now.is_none() && led.number.get() > 0);

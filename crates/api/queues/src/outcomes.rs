@@ -78,15 +78,16 @@ impl QueueService {
         queue: &LocalQueue,
         outcomes: &[Proto<v1::Outcome>],
     ) -> Result<Vec<v1::Settled>, ApiError> {
-        let (mut plain, mut publishing) = (Vec::with_capacity(outcomes.len()), Vec::new());
+        let mut plain = Vec::with_capacity(outcomes.len());
+        let mut publishing = Vec::new();
         for Proto(outcome) in outcomes {
             match (token::from_wire(&outcome.token)?.1, publications(outcome)) {
                 (token, []) => plain.push((token, outcome_of(outcome))),
                 (token, some) => publishing.push(Box::pin(self.settle_publishing(at, queue, token, some))),
             }
         }
-        let (mut plain, mut published) =
-            (queue.settle(plain).await?.await?.into_iter(), join_all(publishing).await.into_iter());
+        let mut plain = queue.settle(plain).await?.await?.into_iter();
+        let mut published = join_all(publishing).await.into_iter();
         let result = |Proto(outcome): &Proto<v1::Outcome>| match &outcome.kind {
             _ if !publications(outcome).is_empty() => published.next(),
             Some(Kind::Extend(extend)) => Some(settled(plain.next()?, extend.lease_ms)),

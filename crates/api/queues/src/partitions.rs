@@ -25,7 +25,9 @@ impl LedPartition {
     /// is wanted. A gap can have trillions of offsets.
     pub(crate) fn offsets_in(&self, range: OffsetRange, max: usize, skip: impl Fn(Offset) -> Offset) -> Vec<Offset> {
         let holes = self.handle.holes();
-        let (mut gaps, mut offsets, mut next) = (holes.empty_ranges().peekable(), Vec::new(), range.start);
+        let mut gaps = holes.empty_ranges().peekable();
+        let mut offsets = Vec::new();
+        let mut next = range.start;
         while offsets.len() < max {
             let at = skip(next);
             while gaps.next_if(|gap| gap.end <= at).is_some() {}
@@ -143,7 +145,8 @@ impl QueueService {
 
 /// Returns the answers of the partitions that have the queue group. The first one decides whether it exists.
 async fn ask_all<A, F: Future<Output = Result<A>>>(count: u32, ask: impl Fn(u32) -> F) -> Result<Vec<A>> {
-    let (mut results, mut answers) = (stream::iter(0..count).map(ask).buffered(CALLS_MAX), Vec::new());
+    let mut results = stream::iter(0..count).map(ask).buffered(CALLS_MAX);
+    let mut answers = Vec::new();
     while let Some(result) = results.next().await {
         match result {
             Err(error) if error.code == ErrorCode::UnknownGroup && !answers.is_empty() => {}
@@ -156,8 +159,11 @@ async fn ask_all<A, F: Future<Output = Result<A>>>(count: u32, ask: impl Fn(u32)
 /// Makes a change in every partition, and begins no further one after a failure. Those in flight are awaited, because the
 /// result is a refusal only if none of them did anything.
 async fn change_all<A, F: Future<Output = Result<A>>>(count: u32, change: impl Fn(u32) -> F) -> Result<Vec<A>> {
-    let (mut partitions, mut running) = (0..count, FuturesOrdered::new());
-    let (mut answers, mut missing, mut errors) = (Vec::new(), None, Vec::<ApiError>::new());
+    let mut partitions = 0..count;
+    let mut running = FuturesOrdered::new();
+    let mut answers = Vec::new();
+    let mut missing = None;
+    let mut errors = Vec::<ApiError>::new();
     loop {
         while errors.is_empty()
             && running.len() < CALLS_MAX

@@ -42,7 +42,8 @@ pub(crate) async fn stored_within(
 /// Reverses [`message_of`].
 pub(crate) fn stored_form(record: v1::Record) -> Record {
     let headers = record.headers.into_iter().map(|it| RecordHeader { name: it.name.into(), value: it.value }).collect();
-    let (offset, timestamp) = (Offset::from_wire(record.offset).unwrap_or_default(), record.timestamp_ms.unwrap_or(0));
+    let offset = Offset::from_wire(record.offset).unwrap_or_default();
+    let timestamp = record.timestamp_ms.unwrap_or(0);
     Record { offset, timestamp: Timestamp::from_ms(timestamp), key: record.key, value: record.value, headers }
 }
 

@@ -66,13 +66,17 @@ impl QueueService {
         let started_at = from.as_ref().map_or(self.clock.now(), |from| Timestamp::from_ms(from.started_at_ms));
         let rate = if *validate_only { 0 } else { request.rate };
         let mut left = Some(request.messages_max).filter(|max| *max > 0).unwrap_or(u32::MAX);
-        let (mut done, started) = (v1::MoveDeadResponse::default(), self.clock.instant());
+        let mut done = v1::MoveDeadResponse::default();
+        let started = self.clock.instant();
         while let Some(place) = places.peek_mut().filter(|_| left > 0) {
-            let (step_started, mut filter) = (self.clock.instant(), place.filter());
+            let step_started = self.clock.instant();
+            let mut filter = place.filter();
             if from.is_some() || done.messages > 0 {
                 filter.dead_for_ms_min = filter.dead_for_ms_min.max(Some(self.clock.now().ms_since(started_at)));
             }
-            let (topic, filter, messages_max) = (place.topic.clone(), Some(filter), step_at(rate).min(left));
+            let topic = place.topic.clone();
+            let filter = Some(filter);
+            let messages_max = step_at(rate).min(left);
             let group = place.group.clone();
             let part =
                 v1::MoveDeadRequest { topic, group, filter, messages_max, rate: 0, from: None, ..request.clone() };
@@ -164,7 +168,8 @@ impl LedPartition {
         let select = |waits: bool| -> Vec<Offset> {
             found.messages.iter().filter(|(_, it)| it.died_in.is_some() == waits).map(|(offset, _)| *offset).collect()
         };
-        let (dead, waiting) = (select(false), if what == Move::Drop { select(true) } else { Vec::new() });
+        let dead = select(false);
+        let waiting = if what == Move::Drop { select(true) } else { Vec::new() };
         let ranges = from_sorted(dead.iter().copied());
         let command = if what == Move::Drop { Command::DropDead { ranges } } else { Command::Redrive { ranges } };
         let mut messages = 0;

@@ -165,9 +165,12 @@ impl QueueService {
             let asked = if let At::Offset(offset) = at { offset } else { found.until_offset.unwrap_or(found.offset) };
             asked.min(found.last_stable_offset.unwrap_or(found.high_watermark)).max(found.log_start)
         };
-        let (starts, ends, mut ranges) = (lookup(from).await?, lookup(until).await?, Vec::new());
+        let starts = lookup(from).await?;
+        let ends = lookup(until).await?;
+        let mut ranges = Vec::new();
         for (first, last) in starts.iter().zip(&ends) {
-            let (start, end) = (offset(from, first), offset(until, last));
+            let start = offset(from, first);
+            let end = offset(until, last);
             if matches!(from, At::TimestampMs(_)) && start == first.log_start && start > 0 {
                 let at_ms = first.timestamp_ms.unwrap_or(self.clock.now().as_ms());
                 done.history_starts_at_ms = done.history_starts_at_ms.max(Some(at_ms));
@@ -186,7 +189,8 @@ impl LedPartition {
         range: v1::ReplayRange,
         conditions: Vec<Condition>,
     ) -> Result<v1::ReplayResponse> {
-        let (group, image) = (GroupId::new(&request.group)?, self.handle.queues().image());
+        let group = GroupId::new(&request.group)?;
+        let image = self.handle.queues().image();
         let queue = image.queue(&group).ok_or_else(|| unknown_group(&request.group))?;
         let wanted = OffsetRange::new(offset_of(range.start)?, offset_of(range.end)?.min(self.handle.last_stable()));
         let max = usize::try_from(request.messages_max).unwrap_or(usize::MAX);
@@ -200,9 +204,10 @@ impl LedPartition {
             .matching()
             .aside(move || records.into_iter().map(|it| (meets(&it, &conditions), it)).collect::<Vec<_>>());
         let declared = service.declared(&request.topic, &request.group).filter(|_| !request.validate_only);
-        let (mut room, mut done) =
-            (Room::of(declared.as_ref(), self.handle.open_messages(queue)), v1::ReplayResponse::default());
-        let (mut verdicts, mut chosen) = (Vec::new(), Vec::new());
+        let mut room = Room::of(declared.as_ref(), self.handle.open_messages(queue));
+        let mut done = v1::ReplayResponse::default();
+        let mut verdicts = Vec::new();
+        let mut chosen = Vec::new();
         for (is_met, record) in matched.await? {
             let verdict = if is_met { verdict(queue, record.offset, request) } else { Verdict::Unmatched };
             if verdict == Verdict::Replay

@@ -64,7 +64,8 @@ impl QueueService {
         queues.confirm_leader().await?;
         let marks = led.handle.watermarks();
         let Some(start) = Offset::from_wire(start).filter(|start| *start <= marks.committed) else {
-            let (number, end) = (led.number, marks.committed);
+            let number = led.number;
+            let end = marks.committed;
             let message =
                 format!("the offset in partition {number} of '{topic}' must be between 0 and {end}, not {start}");
             return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));

@@ -76,7 +76,8 @@ impl Past {
 
     /// Returns the status of the message while it waits in a dead-letter queue.
     pub(crate) fn into_status(self) -> v1::MessageStatus {
-        let (at_ms, reason) = (self.at.as_ms(), self.reason.to_owned());
+        let at_ms = self.at.as_ms();
+        let reason = self.reason.to_owned();
         let attempt = v1::QueueAttempt { at_ms, reason, number: self.attempts, ..Default::default() };
         v1::MessageStatus {
             state: v1::MessageState::Dead.into(),

@@ -62,7 +62,9 @@ fn route_within(
     turn: u64,
     effort: &mut Effort,
 ) -> Result<Option<Route>, Refusal> {
-    let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
+    let exchange = &message.exchange;
+    let key = &message.routing_key;
+    let headers = message.properties.headers.as_ref();
     let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
     let Some(routed) = image.topology().route_by(&envelope, effort)? else { return Ok(None) };
     let of = |targets: &[Target]| {

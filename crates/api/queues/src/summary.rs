@@ -197,9 +197,12 @@ impl QueueSummary {
     pub fn of_description(listing: v1::QueueListing, described: &v1::DescribeQueueResponse) -> Self {
         let mut sum = Self { listing, ..Self::default() };
         for it in &described.partitions {
-            let (open, delayed, workers) = (it.waiting + it.leased, Some(it.delayed), it.connected_workers);
+            let open = it.waiting + it.leased;
+            let delayed = Some(it.delayed);
+            let workers = it.connected_workers;
             let v1::QueuePartition { dead, acked, leased, pinned_workers, .. } = *it;
-            let (group, pause) = (String::new(), it.pause.as_ref().map(|pause| pause.reason.clone()));
+            let group = String::new();
+            let pause = it.pause.as_ref().map(|pause| pause.reason.clone());
             sum.add(
                 PartitionId::new(it.partition),
                 &LedQueue {
@@ -303,7 +306,8 @@ impl QueueService {
     async fn summarize(&self, with_groups: bool, with_disk_use: bool) -> Summary {
         let image = self.router.image();
         let (nodes_answering, partitions) = self.cluster_description.count_partitions(with_groups, with_disk_use).await;
-        let (nodes, is_standby) = (image.nodes().count(), image.standby().is_some());
+        let nodes = image.nodes().count();
+        let is_standby = image.standby().is_some();
         let mut summary = Summary { nodes, nodes_answering, is_standby, ..Summary::default() };
         let topics = image.topics().filter(|topic| !topic.is_internal());
         for topic in topics.filter(|topic| self.may(&Access::topic(Operation::Describe, topic.name.as_str()))) {

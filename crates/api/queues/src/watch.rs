@@ -67,7 +67,8 @@ pub(crate) struct Seat {
 impl Worker {
     pub(crate) fn take_seat(&self) -> Result<Seat> {
         let key = (self.topic.id, self.group.clone(), self.partition, self.service.holder().cloned());
-        let (mut watches, mut first_turn) = (locked(&self.service.state().watches.0), None);
+        let mut watches = locked(&self.service.state().watches.0);
+        let mut first_turn = None;
         let watch = watches.get(&key).cloned().map_or_else(|| self.start_watch(key.clone(), &mut first_turn), Ok)?;
         watches.insert(key, Arc::clone(&watch));
         let mut workers = locked(&watch.workers);
@@ -94,7 +95,8 @@ impl Worker {
     }
 
     fn start_watch(&self, key: Key, first_turn: &mut Option<u32>) -> Result<Arc<Watch>> {
-        let (share, watch) = (self.service.budget(Budget::WatchedPartitions), Arc::<Watch>::default());
+        let share = self.service.budget(Budget::WatchedPartitions);
+        let watch = Arc::<Watch>::default();
         let places = share.try_acquire(self.partitions().len()).ok_or_else(|| {
             let text = format!(
                 "workers can wait for {} partitions on one node; spread the queues' workers over the nodes",
@@ -223,7 +225,8 @@ impl Watch {
     async fn until_unused(&self, watches: &Watches, key: &Key) {
         for round in (0..10).cycle() {
             sleep(PERIOD).await;
-            let (mut watches, mut workers) = (locked(&watches.0), locked(&self.workers));
+            let mut watches = locked(&watches.0);
+            let mut workers = locked(&self.workers);
             if !std::mem::take(&mut workers.was_used) && workers.seats == 0 {
                 return drop(watches.remove(key));
             }

@@ -124,7 +124,8 @@ impl Worker {
             Some(names) => names,
             None => (GroupId::new(NO_NAME)?, WorkerId::new(NO_NAME)?),
         };
-        let (service, terms) = (service.clone(), Terms::default());
+        let service = service.clone();
+        let terms = Terms::default();
         Ok(Self {
             service,
             topic,
@@ -248,15 +249,18 @@ impl Worker {
         max: usize,
         free_bytes: usize,
     ) -> Result<(TakeReply, Option<BytePermit>)> {
-        let (memory, is_first) = (self.service.reader_memory(), free_bytes >= ANSWER_BYTES);
+        let memory = self.service.reader_memory();
+        let is_first = free_bytes >= ANSWER_BYTES;
         // The size is not known yet, so each call takes a part of what is free, and most of all from the upper half.
-        let (available, half) = (memory.budget().available(), memory.budget().total() / 2);
+        let available = memory.budget().available();
+        let half = memory.budget().total() / 2;
         let mut bytes_max =
             (available.saturating_sub(half) / 2).max(available / 128).max(RESERVED_BYTES_MIN).min(free_bytes);
         loop {
             let permit = if is_first { Some(memory.acquire(bytes_max).await?) } else { memory.try_acquire(bytes_max) };
             let Some(mut permit) = permit else { return Ok(Default::default()) };
-            let (terms, lease_ms) = (self.terms.clone(), self.terms.lease_ms.unwrap_or(0));
+            let terms = self.terms.clone();
+            let lease_ms = self.terms.lease_ms.unwrap_or(0);
             let is_known = |_: &String| self.service.is_at(FeatureLevel::SEVENTEEN);
             let take =
                 Take { max, lease_ms, terms, bytes_max, is_first, repeat_id: self.repeat_id.clone().filter(is_known) };
@@ -291,7 +295,9 @@ impl Worker {
     pub(crate) fn to_messages(&self, deliveries: Vec<Delivery>) -> Vec<v1::QueueMessage> {
         let tokens = token::to_wire(deliveries.iter().map(|it| (it.partition, it.token)));
         let message = |(Delivery { record, attempt, partition, lease_ms, .. }, token)| {
-            let (topic, partition, record) = (self.topic.name.as_str().to_owned(), partition.get(), Some(record.0));
+            let topic = self.topic.name.as_str().to_owned();
+            let partition = partition.get();
+            let record = Some(record.0);
             v1::QueueMessage { topic, partition, record, attempt, token, lease_ms }
         };
         deliveries.into_iter().zip(tokens).map(message).collect()

@@ -79,8 +79,8 @@ impl Broadcast {
             let mut results: Vec<Result<u64>> = publications.iter().map(check).collect();
             let allowed = publications.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
             let publications: Vec<_> = allowed.map(|(publication, _)| publication).collect();
-            let (bytes, budget) =
-                (publications.iter().map(|it| it.body.len()).sum::<usize>(), service.budget(Budget::ProduceRequests));
+            let bytes = publications.iter().map(|it| it.body.len()).sum::<usize>();
+            let budget = service.budget(Budget::ProduceRequests);
             service.pay(QuotaKind::ProducerByteRate, || bytes).await;
             let _permit = budget.acquire(bytes.min(budget.total())).await;
             if !publications.is_empty() {
@@ -100,7 +100,8 @@ impl Broadcast {
         mut names: Option<Vec<Bytes>>,
     ) -> BoxFuture<'_, Result<BTreeMap<Bytes, u64>>> {
         Box::pin(async move {
-            let (service, mut counts) = (&self.0, BTreeMap::new());
+            let service = &self.0;
+            let mut counts = BTreeMap::new();
             service.check_contact("count_subscribers")?;
             if let Some(names) = &mut names {
                 // Nobody can have subscribed to the others.

@@ -1,5 +1,5 @@
-//! Streams: topics with one partition whose clients name records by ids, delete single ones, and keep the messages of a queue
-//! group under names of their own. A name may also stand for a lock or a small sorted set.
+//! Redis's streams: topics with one partition whose clients name records by ids, and delete single ones. A consumer group is
+//! a queue group, and its pending entries are assigned to consumers. A key may also stand for a lock or a small sorted set.
 //!
 //! ```text
 //!   Stream ──call, here or over the relay──► Leader ─┬─► writer ──► the partition

@@ -60,7 +60,8 @@ impl Reader {
         self.0.put_slice(piece);
         let mut items = Vec::new();
         while let Some((mut head, rest)) = self.0.split_at_checked(HEAD_BYTES) {
-            let (length, link) = (head.get_u32() as usize, head.get_u64());
+            let length = head.get_u32() as usize;
+            let link = head.get_u64();
             if length > 2 * MESSAGE_BYTES_MAX {
                 return Err(invalid(&"it is too large"));
             }

@@ -19,17 +19,17 @@ use crate::pieces::{Reader, Writer};
 use crate::protocol::{Address, Inbound, LinkId, Notice, Request, Sink, turn_away};
 
 /// The interval at which the calling node shows that it is alive, and checks that the other one is.
-pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(250);
+const PING_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The mailboxes of the relays to other nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Relays(Mutex<BTreeMap<NodeId, Mailbox<Inbound>>>);
 
 /// The way back to each link, and whether that is a call which a stopping node waits for.
-pub(crate) type Sinks = BTreeMap<LinkId, (Sink, bool)>;
+type Sinks = BTreeMap<LinkId, (Sink, bool)>;
 
 /// Detaches the link of a call that is given up.
-pub(crate) struct Unanswered(LinkId, Option<Mailbox<Inbound>>);
+struct Unanswered(LinkId, Option<Mailbox<Inbound>>);
 
 impl Drop for Unanswered {
     fn drop(&mut self) {
@@ -132,9 +132,11 @@ impl RelayService {
     async fn relay(&self, node: NodeId, mailbox: &Mailbox<Inbound>, sinks: &mut Sinks) -> Result<()> {
         let Some(address) = self.router.image().node(node).map(|known| known.address.clone()) else { return Ok(()) };
         let mut stream = self.nodes().open(Leader { node, address }, LINK_QUEUES, Bytes::new(), 2).await?;
-        let (mut reader, mut writer) = (Reader::default(), Writer::default());
+        let mut reader = Reader::default();
+        let mut writer = Writer::default();
         let mut pings = tokio::time::interval(PING_INTERVAL);
-        let (mut drained, mut is_drained) = (std::pin::pin!(self.state().hosts.until_drained(self)), false);
+        let mut drained = std::pin::pin!(self.state().hosts.until_drained(self));
+        let mut is_drained = false;
         loop {
             writer.extend(mailbox.take().into_iter().filter_map(|one| outgoing(one, sinks)));
             if is_drained && !sinks.values().any(|(_, is_awaited)| *is_awaited) {
@@ -172,7 +174,7 @@ impl RelayService {
 }
 
 /// Returns what to send for an item of the mailbox, and keeps track of the links.
-pub(crate) fn outgoing(inbound: Inbound, sinks: &mut Sinks) -> Option<(LinkId, Request)> {
+fn outgoing(inbound: Inbound, sinks: &mut Sinks) -> Option<(LinkId, Request)> {
     match inbound {
         Inbound::Attach(link, attach, sink) => {
             sinks.insert(link, (sink, false));

@@ -34,7 +34,8 @@ struct Served {
 
 impl Drop for Served {
     fn drop(&mut self) {
-        let (links, stop) = (std::mem::take(&mut self.links), self.shutdown.requested());
+        let links = std::mem::take(&mut self.links);
+        let stop = self.shutdown.requested();
         self.shutdown.spawn(async move {
             if tokio::time::timeout(RETURN_PERIOD, stop).await.is_err() {
                 links.values().for_each(|(link, host)| host.push(Inbound::Request(*link, Request::Detach {})));
@@ -46,14 +47,17 @@ impl Drop for Served {
 impl RelayService {
     /// Serves the links of another node until its stream ends.
     pub async fn serve_links(self, mut requests: Requests<Bytes>, answers: Sender<Answer<Bytes>>) -> Result<()> {
-        let (mut reader, mut writer) = (Reader::default(), Writer::default());
+        let mut reader = Reader::default();
+        let mut writer = Writer::default();
         let mut served =
             Served { links: BTreeMap::new(), originals: Originals::default(), shutdown: self.shutdown.clone() };
-        let (notices, mut calls, mut waits) =
-            (Mailbox::default(), FuturesUnordered::new(), BTreeMap::<LinkId, AbortHandle>::new());
+        let notices = Mailbox::default();
+        let mut calls = FuturesUnordered::new();
+        let mut waits = BTreeMap::<LinkId, AbortHandle>::new();
         let mut checks = tokio::time::interval(SILENCE_MAX);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut was_heard, mut stop) = (true, std::pin::pin!(self.shutdown.requested()));
+        let mut was_heard = true;
+        let mut stop = std::pin::pin!(self.shutdown.requested());
         loop {
             tokio::select! {
                 () = notices.filled() => writer.extend(notices.take()),
@@ -108,7 +112,8 @@ impl RelayService {
             served.originals.share(publication.stamp.id, &mut publication.message);
         }
         if let Request::Attach(attach) = request {
-            let (local, sink) = (self.new_link_id(), Sink { link, mailbox: notices.clone() });
+            let local = self.new_link_id();
+            let sink = Sink { link, mailbox: notices.clone() };
             let host = self.attach_here(attach.address, Inbound::Attach(local, Box::new(attach), sink));
             served.links.insert(link, (local, host));
         } else if let Some((local, host)) = served.links.get(&link) {

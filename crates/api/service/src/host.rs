@@ -100,7 +100,8 @@ impl Host {
 
     /// Returns the guest of a new connection. `listener` is the name of the listener, unless that is the main one.
     pub fn guest(&self, protocol: &'static Protocol, listener: Option<Arc<str>>, address: IpAddr) -> Guest {
-        let (address, notes) = (Some(address), Some(Arc::default()));
+        let address = Some(address);
+        let notes = Some(Arc::default());
         Guest::new(self.clone(), Identity { login: Login::Anonymous, address, protocol, listener, notes })
     }
 

@@ -109,7 +109,8 @@ impl Session {
     /// Resolves when the login is withdrawn or its lifetime, counted from now, is over, so that a front can close an
     /// idle connection.
     pub fn ended(&self) -> BoxFuture<'static, ()> {
-        let (service, lifetime) = (self.service(), self.lifetime().unwrap_or(Duration::MAX));
+        let service = self.service();
+        let lifetime = self.lifetime().unwrap_or(Duration::MAX);
         let ended = tokio::time::timeout(lifetime, async move { service.until_withdrawn().await });
         Box::pin(async move { drop(ended.await) })
     }

@@ -71,7 +71,8 @@ impl SqsOperations {
         topic: &SnsTopic,
         NewEndpoint { url, authorization, mut arguments }: NewEndpoint,
     ) -> Result<Result<Subscription, Refusal>> {
-        let (service, source) = (&self.0, topic.exchange.name.clone());
+        let service = &self.0;
+        let source = topic.exchange.name.clone();
         let name = format!("sns.{}", service.clock.unique_id().simple());
         let dead_letters = arguments.get(DEAD_LETTER_QUEUE).and_then(Value::as_str).map(str::to_owned);
         let mut needs = vec![access(Read, &source), Access::cluster(Alter)];
@@ -153,7 +154,8 @@ impl Endpoints {
 
     /// Returns a token with which the endpoint of a subscription can confirm it for two days.
     pub fn new_token(&self, subscription: &Subscription) -> Option<Vec<u8>> {
-        let (queue, end) = (subscription.queue()?, self.0.0.clock.now().plus_ms(TOKEN_LIFETIME_MS));
+        let queue = subscription.queue()?;
+        let end = self.0.0.clock.now().plus_ms(TOKEN_LIFETIME_MS);
         let text = [&queue.topic.to_bytes()[..], &end.as_ms().to_be_bytes()].concat();
         Some([&text, hmac::sign(&self.key_of(queue.name.as_str())?, &text).as_ref()].concat())
     }

@@ -34,7 +34,8 @@ pub const NO_SOURCE: &str = "a message does not name a queue to which it may ret
 
 impl SqsService {
     pub async fn run_sqs_move_tasks(self) {
-        let (mut runs, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut runs = FuturesUnordered::new();
+        let mut running = BTreeSet::new();
         loop {
             if runs.is_empty() {
                 self.router.until(|image| image.sqs_queues().any(|queue| queue.active_move_task().is_some())).await;
@@ -89,7 +90,8 @@ impl SqsService {
 
     /// Moves some messages, and waits for as long as the rate demands.
     async fn advance_move_task(&self, queue: &SqsQueue, task: &mut MoveTask) -> Result<()> {
-        let (start, left) = (self.clock.instant(), task.to_move.saturating_sub(task.moved));
+        let start = self.clock.instant();
+        let left = task.to_move.saturating_sub(task.moved);
         let max = task.rate.map_or(left, |rate| left.min(rate.div_ceil(STEPS_PER_SECOND).into()));
         let moved = match usize::try_from(max).unwrap_or(usize::MAX) {
             0 => 0,
@@ -113,7 +115,8 @@ impl SqsService {
         let queue = LocalQueue::of_node(self.partition(source.name.as_str(), 0)?, SQS_GROUP)?;
         // The next leader continues the task, and would end it without the messages that this one has leased.
         let worker = self.sqs_worker(source)?.beside_leader("move-task", terms)?;
-        let (taken, mut moved) = (worker.gather(max, Duration::ZERO).await?, 0);
+        let taken = worker.gather(max, Duration::ZERO).await?;
+        let mut moved = 0;
         let target_of = |delivery: &Delivery| {
             let named = task.destination.as_deref().or_else(|| record::text_of(&delivery.record.0, SQS_SOURCE))?;
             task.targets.iter().find(|target| *target == named)

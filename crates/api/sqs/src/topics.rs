@@ -103,7 +103,8 @@ impl SnsTopic {
         if is_brief {
             return Ok(self.select(messages, content));
         }
-        let (topic, messages) = (self.clone(), messages.to_vec());
+        let topic = self.clone();
+        let messages = messages.to_vec();
         self.service.matching().aside(move || topic.select(&messages, content)).await
     }
 

@@ -320,11 +320,13 @@ impl Declarations {
         name: &'a str,
         queue: Option<&Arc<Queue>>,
     ) -> Option<Need<'a>> {
-        let (need, service) = (self.of_name(operation, name), &self.service);
+        let need = self.of_name(operation, name);
+        let service = &self.service;
         let is_open =
             |queue: &Arc<Queue>| queue.owner.is_some() && (operation == Write || queue.owner == self.connection);
         let is_denied = |user| {
-            let (image, from) = (service.router.image(), service.address());
+            let image = service.router.image();
+            let from = service.address();
             image.denies(user, from, &need.access) || !image.has_use_for_topics(user, from)
         };
         let is_free = name.starts_with(RESERVED_PREFIX) && queue.is_none_or(is_open);

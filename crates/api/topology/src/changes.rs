@@ -83,7 +83,8 @@ impl Declarations {
 
     /// Checks the permissions of a request, and returns them.
     fn authorize(&self, image: &MetadataImage, request: &Request) -> Result<Vec<Access<'static>>> {
-        let (action, needs) = (action_of(request), self.needs(image, request));
+        let action = action_of(request);
+        let needs = self.needs(image, request);
         self.service.check_contact(action)?;
         needs.iter().try_for_each(|need| self.check_need(action, need))?;
         if let Request::SetBinding { binding, .. } = request {

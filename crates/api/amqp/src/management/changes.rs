@@ -41,13 +41,15 @@ impl AmqpService {
 
     pub async fn remove_exchange(&self, request: v1::RemoveExchangeRequest) -> Changed {
         let v1::RemoveExchangeRequest { vhost, name, if_unused } = request;
-        let (host, absent) = (self.managed_host(&vhost)?, missing("exchange", &name, &vhost));
+        let host = self.managed_host(&vhost)?;
+        let absent = missing("exchange", &name, &vhost);
         let done = change(&host, Request::DeleteExchange { vhost, name, if_unused }).await?;
         if done.changed { Ok(done) } else { Err(absent) }
     }
 
     pub async fn declare_named_queue(&self, request: v1::DeclareNamedQueueRequest) -> Changed {
-        let (host, arguments) = (self.managed_host(&request.vhost)?, table_of("arguments", &request.arguments)?);
+        let host = self.managed_host(&request.vhost)?;
+        let arguments = table_of("arguments", &request.arguments)?;
         if request.name.is_empty() {
             return Err(ApiError::invalid("a queue needs a name"));
         }
@@ -71,14 +73,17 @@ impl AmqpService {
         request: v1::PublishToExchangeRequest,
     ) -> Result<v1::PublishToExchangeResponse> {
         let v1::PublishToExchangeRequest { vhost, exchange, routing_key, body, headers, content_type } = request;
-        let (host, headers) = (self.managed_host(&vhost)?, table_of("headers", &headers)?);
+        let host = self.managed_host(&vhost)?;
+        let headers = table_of("headers", &headers)?;
         let properties = Properties {
             content_type: (!content_type.is_empty()).then(|| content_type.into()),
             headers: Some(headers).filter(|headers| headers.iter().next().is_some()),
             delivery_mode: Some(PERSISTENT),
             ..Properties::default()
         };
-        let (exchange, key, body) = (exchange.into(), routing_key.as_str().into(), Bytes::copy_from_slice(&body));
+        let exchange = exchange.into();
+        let key = routing_key.as_str().into();
+        let body = Bytes::copy_from_slice(&body);
         let message = Message { exchange, routing_key: key, properties, body };
         check_message(&message)?;
         let outcomes = host.publish(message).await?;
@@ -101,7 +106,9 @@ impl AmqpService {
 
     pub async fn remove_binding(&self, request: v1::RemoveBindingRequest) -> Changed {
         let named = request.binding.unwrap_or_default();
-        let (host, vhost, named) = (self.managed_host(&named.vhost)?, named.vhost.clone(), binding_of(named)?);
+        let host = self.managed_host(&named.vhost)?;
+        let vhost = named.vhost.clone();
+        let named = binding_of(named)?;
         let image = self.router.image();
         // JSON has fewer types than AMQP, so the binding is the one that is listed like this.
         let is_alike = |it: &&Binding| {

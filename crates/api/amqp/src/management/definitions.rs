@@ -90,7 +90,8 @@ impl AmqpService {
     ) -> Result<ImportDefinitionsResponse> {
         self.require(FeatureLevel::NINE, "an import of definitions")?;
         request.vhost.as_deref().map(|name| self.managed_host(name)).transpose()?;
-        let (image, validate_only) = (MetadataImage::clone(&self.router.image()), request.validate_only);
+        let image = MetadataImage::clone(&self.router.image());
+        let validate_only = request.validate_only;
         let mut rehearsal = Rehearsal {
             service: self.clone(),
             image,

@@ -93,7 +93,8 @@ impl AmqpService {
     }
 
     pub async fn lookup_route(&self, request: v1::LookupRouteRequest) -> Result<v1::LookupRouteResponse> {
-        let (host, headers) = (self.managed_host(&request.vhost)?, table_of("headers", &request.headers)?);
+        let host = self.managed_host(&request.vhost)?;
+        let headers = table_of("headers", &request.headers)?;
         let mut route = v1::LookupRouteResponse::default();
         let mut queues = Vec::new();
         for target in host.route(&request.exchange, &request.routing_key, Some(headers)).await?.targets {

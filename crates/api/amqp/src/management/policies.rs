@@ -59,6 +59,7 @@ fn listed(host: &VirtualHost, policy: &Policy) -> v1::Policy {
 
 pub(super) fn policy_request(policy: v1::Policy) -> Result<Request> {
     let v1::Policy { vhost, name, operator: is_operator, pattern, apply_to, priority, definition } = policy;
-    let (apply_to, definition) = (ApplyTo::from_name(&apply_to)?, table_of("settings of the policy", &definition)?);
+    let apply_to = ApplyTo::from_name(&apply_to)?;
+    let definition = table_of("settings of the policy", &definition)?;
     Ok(Request::SetPolicy { vhost, policy: Policy { name, is_operator, pattern, apply_to, priority, definition } })
 }

@@ -101,7 +101,8 @@ impl AmqpService {
         self.require(FeatureLevel::SEVENTEEN, "a user with RabbitMQ's tags")?;
         check_not_any(&name)?;
         let known = self.router.image().user(&name).cloned();
-        let (roles, is_admin) = (roles_with(known.as_deref(), &tags)?, tags.iter().any(|tag| tag == ADMINISTRATOR));
+        let roles = roles_with(known.as_deref(), &tags)?;
+        let is_admin = tags.iter().any(|tag| tag == ADMINISTRATOR);
         match (&known, password) {
             (None, None) => return Err(no_password()),
             (None, Some(password)) => {

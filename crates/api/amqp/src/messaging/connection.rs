@@ -118,7 +118,8 @@ impl VirtualHost {
         if let Some(notes) = &self.service.identity().notes {
             notes.note_name(if peer.name.is_empty() { &peer.product } else { &peer.name });
         }
-        let (user, since) = (self.service.login().name().map(str::to_owned), self.service.clock.now());
+        let user = self.service.login().name().map(str::to_owned);
+        let since = self.service.clock.now();
         let claimed_user = peer.claimed_user.clone();
         let info = ConnectionInfo {
             id,
@@ -178,7 +179,8 @@ impl Connection {
     /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers
     /// is gone, the node is cut off from its cluster, or an administrator closes it.
     pub fn ended(&self) -> BoxFuture<'static, Refusal> {
-        let (vhost, id) = (self.0.vhost.clone(), self.0.id);
+        let vhost = self.0.vhost.clone();
+        let id = self.0.id;
         Box::pin(async move {
             let closing = vhost.service.identity().notes.as_ref().map(|notes| notes.closing.cancelled());
             let error = tokio::select! {

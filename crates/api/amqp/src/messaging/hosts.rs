@@ -134,8 +134,11 @@ impl AmqpService {
 
     /// Starts the hosts that have work without a client, and stops those of deleted queues.
     pub async fn supervise_hosts(self) {
-        let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
-        let (mut image, mut round, mut intervals) = (self.announce_changes(&self.router.image()), 0, 1);
+        let mut check_at = self.clock.instant();
+        let mut images = self.controller.every_image();
+        let mut image = self.announce_changes(&self.router.image());
+        let mut round = 0;
+        let mut intervals = 1;
         loop {
             if image.revision() != self.router.image().revision() {
                 image = self.announce_changes(&image);
@@ -171,7 +174,8 @@ impl AmqpService {
     /// Tells hosts that their queues are deleted, or have other options or partitions than `before`. Returns the metadata that it has used.
     fn announce_changes(&self, before: &MetadataImage) -> Arc<MetadataImage> {
         // The lock comes first, so that no host is newer than the image.
-        let (hosts, image) = (locked(&self.state().messaging.hosts.0), self.router.image());
+        let hosts = locked(&self.state().messaging.hosts.0);
+        let image = self.router.image();
         for (address, mailbox) in hosts.iter() {
             let Address::Queue { id, .. } = address else { continue };
             match (image.topology().queue_by_id(*id), before.topology().queue_by_id(*id)) {

@@ -55,10 +55,13 @@ impl VirtualHost {
         let mut links = self.new_links();
         let (addresses, delay) = self.route_publication(&mut message, links.owner).await?;
         self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
-        let (message, count) = (Arc::new(message), addresses.len());
+        let message = Arc::new(message);
+        let count = addresses.len();
         let stamp = Stamp { id: (links.owner, 0), since: self.service.clock.now(), is_repeated: false };
         for (sequence, address) in (0..).zip(addresses) {
-            let (message, delay_ms, when_full) = (Arc::clone(&message), delay.ms_at(address), WhenFull::Refuse);
+            let message = Arc::clone(&message);
+            let delay_ms = delay.ms_at(address);
+            let when_full = WhenFull::Refuse;
             links
                 .publish(address, Publication { sequence, message, delay_ms, is_dead_letter: false, stamp, when_full });
         }
@@ -108,7 +111,8 @@ impl VirtualHost {
         let Some(topic) = queue.topic().filter(|_| queue.options.kind == QueueKind::Stream) else {
             return Ok(call_all(links, queue, Call::Status { is_use }).await?.status);
         };
-        let (found, mut sum) = (self.service.router.image().topic_by_id(topic).cloned(), QueueStatus::default());
+        let found = self.service.router.image().topic_by_id(topic).cloned();
+        let mut sum = QueueStatus::default();
         for (partition, _) in found.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.numbered_partitions() {
             let address = Address::Partition { id: TopicPartition { topic, partition } };
             let part = links.call(address, Call::Status { is_use }).await?.unwrap_or_default().status;

@@ -91,7 +91,8 @@ impl AnswerReader {
     }
 
     fn stage_after(&self, mut prefix: Bytes) -> Result<Stage, Status> {
-        let (is_compressed, bytes) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+        let is_compressed = prefix.get_u8() != 0;
+        let bytes = prefix.get_u32() as usize;
         if is_compressed || bytes > MESSAGE_BYTES_MAX {
             return Err(Status::internal(format!("an answer of {bytes} bytes is compressed or too large")));
         }

@@ -84,8 +84,8 @@ impl Connections {
             return Err(leader.unavailable("cannot be reached from this node"));
         }
         let window = if owner.is_some() { OWN_STREAM_WINDOW_BYTES } else { STREAM_WINDOW_BYTES };
-        let (kind, is_relayed) =
-            ((leader.node, leader.address.clone(), traffic, owner), self.peers.is_relayed(leader.node));
+        let kind = (leader.node, leader.address.clone(), traffic, owner);
+        let is_relayed = self.peers.is_relayed(leader.node);
         let mut open = locked(&self.open);
         let mut known =
             open.get(&kind).filter(|pool| pool.is_relayed == is_relayed).into_iter().flat_map(|pool| &pool.channels);

@@ -64,7 +64,8 @@ impl Service<Uri> for Dial {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let (dial, address) = (self.clone(), uri.authority().map(ToString::to_string).unwrap_or_default());
+        let dial = self.clone();
+        let address = uri.authority().map(ToString::to_string).unwrap_or_default();
         Box::pin(async move { dial.open(address).await.map(TokioIo::new) })
     }
 }

@@ -14,7 +14,8 @@ impl Service {
         let v1::CreateAccessKeyRequest { name, user, lifetime_ms } = request;
         let expires_at = self.expiry("access key", lifetime_ms)?;
         // Twenty capitals and digits, like Amazon's ids.
-        let (id, secret) = (format!("HWAK{:016X}", u64::from_le_bytes(random())), new_secret());
+        let id = format!("HWAK{:016X}", u64::from_le_bytes(random()));
+        let secret = new_secret();
         let key = AccessKey { name, user, id: id.clone(), secret: secret.clone(), expires_at };
         self.change_access_keys(Command::CreateAccessKey(key)).await?;
         Ok(v1::CreateAccessKeyResponse { id, secret })

@@ -44,7 +44,8 @@ impl Service {
     pub async fn set_scram_credential(&self, name: &str, credential: ScramCredential) -> Result<()> {
         let ScramCredential { mechanism, iterations, salt, salted_password } = credential;
         if !ITERATIONS.contains(&iterations) {
-            let (from, to) = (ITERATIONS.start(), ITERATIONS.end());
+            let from = ITERATIONS.start();
+            let to = ITERATIONS.end();
             return Err(ApiError::invalid(format!(
                 "the number of iterations must be between {from} and {to}, not {iterations}"
             )));

@@ -94,7 +94,8 @@ pub(super) fn verifier(mechanism: Mechanism, password: &str) -> Verifier {
 
 /// Returns what no password fits, for users that do not exist. Its check takes as long as that of others.
 pub(super) fn nobody() -> Verifier {
-    let (salt, key) = (random::<SALT_BYTES>(), random::<32>());
+    let salt = random::<SALT_BYTES>();
+    let key = random::<32>();
     let stored_key = Bytes::copy_from_slice(&key);
     Verifier { iterations: ITERATIONS.get(), salt: Bytes::copy_from_slice(&salt), stored_key, ..Verifier::default() }
 }

@@ -51,7 +51,8 @@ impl Waiting {
         let oldest = |by_age: &BTreeMap<u64, _>| by_age.keys().next().copied();
         let sources = self.by_address.iter().filter(|((_, at), _)| port.is_none_or(|port| port == *at));
         let (address, by_age) = sources.max_by_key(|(_, all)| (all.len(), Reverse(oldest(all))))?;
-        let (address, number) = (address.clone(), oldest(by_age).filter(|_| by_age.len() >= count_min)?);
+        let address = address.clone();
+        let number = oldest(by_age).filter(|_| by_age.len() >= count_min)?;
         self.remove(&address, number)?.send(()).ok()
     }
 }
@@ -91,7 +92,8 @@ impl PendingLogins {
     }
 
     fn add(&self, address: Source) -> (PendingLogin, Eviction) {
-        let (mut waiting, (evict, eviction)) = (self.lock(), oneshot::channel());
+        let mut waiting = self.lock();
+        let (evict, eviction) = oneshot::channel();
         if waiting.count >= PENDING_MAX {
             waiting.evict(1, None);
         }

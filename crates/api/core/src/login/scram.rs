@@ -78,7 +78,8 @@ impl ScramExchange {
         let invalid = || ApiError::invalid("invalid SCRAM client-first message");
         // The header says whether the client binds the login to its TLS connection, and for whom it acts.
         let mut parts = message.splitn(3, ',');
-        let (binding, acts_for) = (parts.next().ok_or_else(invalid)?, parts.next().ok_or_else(invalid)?);
+        let binding = parts.next().ok_or_else(invalid)?;
+        let acts_for = parts.next().ok_or_else(invalid)?;
         let bare = parts.next().ok_or_else(invalid)?;
         if !matches!(binding, "n" | "y") {
             return Err(ApiError::invalid("SCRAM channel binding is not supported"));
@@ -93,7 +94,8 @@ impl ScramExchange {
         let verifier = user.map(|user| verifier_of(user, self.mechanism).clone());
         let verifier = verifier.unwrap_or_else(|| self.nobody(&name));
         let nonce = format!("{theirs}{}", to_base64(&random::<NONCE_BYTES>()));
-        let (salt, iterations) = (to_base64(&verifier.salt), verifier.iterations);
+        let salt = to_base64(&verifier.salt);
+        let iterations = verifier.iterations;
         let answer = format!("r={nonce},s={salt},i={iterations}");
         let login = user.map(|user| Login::by_password(user));
         let header = format!("{binding},{acts_for},");

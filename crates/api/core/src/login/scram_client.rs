@@ -31,13 +31,15 @@ impl ScramClient {
 
     /// Answers the challenge of the server; `None` if it is invalid. Takes milliseconds of CPU time.
     pub fn prove(&mut self, password: &str, challenge: &[u8]) -> Option<String> {
-        let (mechanism, challenge) = (self.mechanism, str::from_utf8(challenge).ok()?);
+        let mechanism = self.mechanism;
+        let challenge = str::from_utf8(challenge).ok()?;
         let field = |name: &str| challenge.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=").filter(|nonce| nonce.starts_with(&self.nonce))?;
         let iterations =
             field("i=")?.parse().ok().filter(|count| ITERATIONS.contains(count)).and_then(NonZeroU32::new)?;
         let salted = salted(mechanism, password, &from_base64(field("s=")?)?, iterations);
-        let (unproved, client_key) = (format!("c=biws,r={nonce}"), mechanism.sign(&salted, b"Client Key"));
+        let unproved = format!("c=biws,r={nonce}");
+        let client_key = mechanism.sign(&salted, b"Client Key");
         let signed = format!("{},{challenge},{unproved}", self.first);
         let signature = mechanism.sign(&mechanism.hash(&client_key), signed.as_bytes());
         let proof: Vec<u8> = client_key.iter().zip(signature).map(|(key, signature)| key ^ signature).collect();

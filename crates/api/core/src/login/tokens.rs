@@ -97,7 +97,8 @@ impl Service {
     /// Creates a token, and returns it. The cluster keeps only its hash.
     pub async fn create_token(&self, request: v1::CreateTokenRequest) -> Result<v1::CreateTokenResponse> {
         let v1::CreateTokenRequest { name, user, lifetime_ms } = request;
-        let (secret, expires_at) = (new_secret(), self.expiry("token", lifetime_ms)?);
+        let secret = new_secret();
+        let expires_at = self.expiry("token", lifetime_ms)?;
         let token = Token { name, user, digest: Bytes::copy_from_slice(&digest(&secret)), expires_at };
         self.controller.submit(Command::CreateToken(token)).await?;
         Ok(v1::CreateTokenResponse { secret })

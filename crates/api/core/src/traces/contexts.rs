@@ -45,7 +45,9 @@ impl RemoteSpan {
         let context = TraceContextPropagator::new().extract_with_context(&Context::new(), &Header(value));
         let span = context.span();
         let found = span.span_context();
-        let (trace, span, flags) = (found.trace_id(), found.span_id(), found.trace_flags());
+        let trace = found.trace_id();
+        let span = found.span_id();
+        let flags = found.trace_flags();
         found.is_valid().then_some(Self { trace, span, flags })
     }
 

@@ -30,7 +30,8 @@ impl Exporter {
 
 impl Export for Exporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        let (inner, spans) = (Arc::clone(&self.inner), batch.len());
+        let inner = Arc::clone(&self.inner);
+        let spans = batch.len();
         let sent = self.runtime.spawn(async move { inner.export(batch).await }).await;
         let error = match sent {
             Ok(Ok(())) => None,

@@ -59,7 +59,8 @@ impl AssignedPartitions {
     /// whether any was dropped at once because the client never knew of it.
     pub(super) fn revoke_all_but(&mut self, kept: &BTreeSet<TopicPartition>) -> (Vec<v1::PartitionName>, bool) {
         let lost: Vec<_> = self.0.keys().filter(|at| !kept.contains(at)).copied().collect();
-        let (mut revoked, mut is_any_gone) = (Vec::new(), false);
+        let mut revoked = Vec::new();
+        let mut is_any_gone = false;
         for at in lost {
             let Some(assigned) = self.0.get_mut(&at) else { continue };
             match assigned.stage {

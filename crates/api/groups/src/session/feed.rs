@@ -176,7 +176,8 @@ impl Source {
         let fetched = match self.service.fetch(&request, true).await {
             Ok(fetched) => fetched,
             Err(error) if passes(&error) || (may_follow && is_ahead(&error, self.from)) => {
-                let (topic, partition) = (&self.topic, self.at.partition);
+                let topic = &self.topic;
+                let partition = self.at.partition;
                 tracing::debug!(%topic, %partition, failure = %error, "cannot read; retrying");
                 tokio::time::sleep(RETRY).await;
                 return None;
@@ -193,9 +194,11 @@ impl Source {
             () = async { self.service.reader_memory().wanted().await }, if fetched.answer.permit.is_some() => return None,
         };
         let Answer { message: read, permit, has_log_slices } = fetched.answer;
-        let (next, end) = (fetched.next_offset, Offset::from_wire(read.high_watermark));
+        let next = fetched.next_offset;
+        let end = Offset::from_wire(read.high_watermark);
         self.from = next;
-        let (topic, partition) = (self.topic.to_string(), self.at.partition.get());
+        let topic = self.topic.to_string();
+        let partition = self.at.partition.get();
         self.service.tracer().deliver((&topic, partition), Some(self.group.as_str()), Delivered::Answer(&read));
         let kind = Kind::Records(v1::SessionRecords { topic, partition, read: Some(read) });
         let message = v1::SessionResponse { kind: Some(kind) };

@@ -52,7 +52,8 @@ impl Starts {
                 committed = self.service.committed_offsets(&self.coordinator, &self.group).await?;
             }
         }
-        let (mut starts, mut missing) = (Vec::new(), BTreeMap::<TopicName, BTreeSet<TopicPartition>>::new());
+        let mut starts = Vec::new();
+        let mut missing = BTreeMap::<TopicName, BTreeSet<TopicPartition>>::new();
         for (at, topic) in &self.partitions {
             if unstable.contains(at) {
                 let message = "the group's offset is part of a transaction that has not ended";

@@ -43,7 +43,8 @@ fn not_locked(message: &str) -> ApiError {
 }
 
 fn ranges_of(batches: &[AckBatch]) -> Result<Vec<(OffsetRange, AckKind)>> {
-    let (mut ranges, mut next) = (Vec::new(), Offset::ZERO);
+    let mut ranges = Vec::new();
+    let mut next = Offset::ZERO;
     for AckBatch { first, last, kinds } in batches {
         let invalid = |rule| ApiError::invalid(format!("the acknowledgement of offsets {first} to {last} {rule}"));
         let bounds = Offset::from_wire(*first)

@@ -52,8 +52,10 @@ impl<'a> Fetching<'a> {
         replicas: Vec<(SharePartition, LocalReplica)>,
     ) -> Self {
         let source = |(partition, replica): (SharePartition, LocalReplica)| {
-            let (id, queue) = (replica.id(), session.queue_in(replica.handle.clone()));
-            let (presence, (taking, batches, leases, is_complete, error)) = (queue.attend(1, 0), Default::default());
+            let id = replica.id();
+            let queue = session.queue_in(replica.handle.clone());
+            let presence = queue.attend(1, 0);
+            let (taking, batches, leases, is_complete, error) = Default::default();
             let is_drained = presence.drained();
             (
                 Source { partition, replica, is_drained, queue, taking, batches, leases, is_complete, error },
@@ -119,7 +121,8 @@ impl<'a> Fetching<'a> {
                 continue;
             }
             (source.batches.room, source.batches.needs_one) = (bytes_max.saturating_sub(bytes), bytes == 0);
-            let (other_records, other_bytes) = (records - source.taking.len(), bytes - source.batches.bytes);
+            let other_records = records - source.taking.len();
+            let other_bytes = bytes - source.batches.bytes;
             source.error = source
                 .lock(request.records_max.saturating_sub(records), request.completes_batch)
                 .await
@@ -188,8 +191,10 @@ impl Source {
 
     /// With `completes_batch`, the rest of the last batch may exceed `max`, so that it is not sent twice.
     async fn lock(&mut self, max: usize, completes_batch: bool) -> highwater_api_core::Result<()> {
-        let (Self { queue, taking, batches, .. }, batching) = (&mut *self, Batching::FewAfterFailures);
-        let (before, terms) = (taking.len(), Terms { batching, settles_by_offset: true, ..Terms::default() });
+        let Self { queue, taking, batches, .. } = &mut *self;
+        let batching = Batching::FewAfterFailures;
+        let before = taking.len();
+        let terms = Terms { batching, settles_by_offset: true, ..Terms::default() };
         queue.take_more(taking, max, &terms, batches).await?;
         let is_complete =
             matches!(taking.stall, None | Some(Stall::WorkerCap)) && (taking.awaited.is_none() || !taking.is_empty());
@@ -231,7 +236,8 @@ fn ranges_of(mut leases: Vec<Lease>) -> Vec<LockedRecords> {
     leases.sort_unstable_by_key(|lease| lease.offset);
     let runs = leases.chunk_by(|one, next| one.attempt == next.attempt && one.offset.saturating_add(1) == next.offset);
     let range = |run: &[Lease]| {
-        let (first, last) = (run.first()?, run.last()?);
+        let first = run.first()?;
+        let last = run.last()?;
         Some(LockedRecords {
             offsets: OffsetRange::new(first.offset, last.offset.saturating_add(1)),
             delivery_count: first.attempt,

@@ -37,7 +37,8 @@ impl CoordinatedGroup<'_> {
     pub async fn share_offsets(&self, partitions: BTreeSet<TopicPartition>) -> Results<Option<ShareOffset>> {
         let leaders = &cluster::leaders(self.service, partitions.clone()).await;
         let describe = |at: TopicPartition| async move {
-            let (topic, partition) = (self.topic(at.topic)?.name.to_string(), Some(at.partition.get()));
+            let topic = self.topic(at.topic)?.name.to_string();
+            let partition = Some(at.partition.get());
             let request = v1::DescribeQueueRequest { topic, group: self.id.to_string(), partition };
             let described = unless_missing(self.service.describe_queue(request).await)?;
             Ok(described.and_then(|mut queue| queue.partitions.pop()).map(|queue| ShareOffset {

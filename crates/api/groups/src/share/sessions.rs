@@ -180,7 +180,8 @@ impl Table {
         let Some(fetch) = fetch else { return Ok(Entered { session, partitions: Vec::new() }) };
         entry.partitions.extend(&fetch.added);
         fetch.forgotten.iter().for_each(|partition| _ = entry.partitions.remove(partition));
-        let (count, places) = (entry.partitions.len(), &mut entry.places_of_partitions);
+        let count = entry.partitions.len();
+        let places = &mut entry.places_of_partitions;
         places.shrink_to(count);
         if count > SESSION_PARTITIONS_MAX || !entry.partitions_budget.try_grow(places, count - places.bytes()) {
             self.remove(key);
@@ -199,7 +200,8 @@ impl ShareSession {
     fn new(service: &GroupService, (group, member, _): &Key, opening: u64) -> Result<Arc<Self>, ApiError> {
         // The number keeps the release of an earlier session from ending the locks of this one.
         let worker = WorkerId::new(&format!("{member}/share-{opening}"))?;
-        let (router, shutdown) = (service.router.clone(), service.shutdown.clone());
+        let router = service.router.clone();
+        let shutdown = service.shutdown.clone();
         let _listed = service.note_worker(None, group.as_str(), worker.as_str());
         Ok(Arc::new(Self { group: group.clone(), worker, _listed, visited: Mutex::default(), router, shutdown }))
     }

@@ -69,7 +69,8 @@ impl Alarm {
         index: usize,
         woken: &Arc<Woken>,
     ) -> Option<Self> {
-        let (mut committed, mut leadership) = (handle.committed(), handle.leaderships());
+        let mut committed = handle.committed();
+        let mut leadership = handle.leaderships();
         let watches = async move {
             let is_other = |current| epoch.is_some_and(|epoch| epoch != current);
             tokio::select! {

@@ -81,7 +81,8 @@ pub struct Nearby<'a> {
 
 impl<'a> Nearby<'a> {
     pub fn of(service: &LogService, rack: &'a ReaderRack) -> Self {
-        let (cluster, image) = (ClusterView::of(service), service.router.image());
+        let cluster = ClusterView::of(service);
+        let image = service.router.image();
         let mut nodes = cluster.nodes(service.listener());
         nodes.retain(|node| node.rack == rack.name() && node.kafka_address.is_some());
         let ready = nodes.iter().map(|node| node.id).filter(|id| image.member(*id).is_some_and(Member::is_ready));

@@ -65,8 +65,10 @@ impl Source {
 
     fn without_records(&self) -> ReadResult {
         let Self { replica, from, .. } = self;
-        let (last_stable, marks) = (replica.handle.last_stable(), replica.handle.watermarks());
-        let (log_start, high_watermark) = (marks.log_start, marks.committed);
+        let last_stable = replica.handle.last_stable();
+        let marks = replica.handle.watermarks();
+        let log_start = marks.log_start;
+        let high_watermark = marks.committed;
         ReadResult { next_offset: *from, log_start, high_watermark, last_stable, ..ReadResult::default() }
     }
 }
@@ -142,7 +144,8 @@ impl Partition {
         lookup: &mut Lookup<'_>,
     ) -> Result<ReadResult, Rejection> {
         let source = self.take_source(lookup)?;
-        let (from, handle) = (source.from, &source.replica.handle);
+        let from = source.from;
+        let handle = &source.replica.handle;
         if let Some(nearby) = nearby
             && let Some(node) = nearby.other_node(&source.replica, from)?
         {
@@ -238,7 +241,8 @@ impl Partition {
     /// Takes the result for an answer, unless it has no records, no error, and the offsets that the client knows.
     pub(super) fn deliver(&mut self, service: &LogService) -> Option<Result<Fetched, Rejection>> {
         self.download = None;
-        let (result, reported) = (self.result.take()?, self.reported.take());
+        let result = self.result.take()?;
+        let reported = self.reported.take();
         let ReadResult { batches, log_start, high_watermark, last_stable, aborted, .. } = match result {
             Ok(found) => found,
             Err(rejection) => return Some(Err(rejection)),

@@ -41,7 +41,8 @@ pub struct FetchedPartition {
 impl FetchSession {
     /// Adds partitions of a topic, or replaces what is wanted of them.
     pub fn set(&mut self, topic: &FetchTopic, partitions: &[FetchPartition]) {
-        let (topic, all) = (Arc::new(topic.clone()), &mut self.partitions);
+        let topic = Arc::new(topic.clone());
+        let all = &mut self.partitions;
         for wanted in partitions {
             let index = *self.indexes.entry((Arc::clone(&topic), wanted.partition)).or_insert_with(|| {
                 self.free.pop().unwrap_or_else(|| {
@@ -91,10 +92,12 @@ impl FetchSession {
         let all = &mut self.partitions;
         all.arm();
         (all.bytes, all.downloads, all.is_urgent) = (0, 0, false);
-        let (mut changes, mut served) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut served = Vec::new();
         for index in std::mem::take(&mut all.read) {
             let Some(partition) = all.get(index) else { continue };
-            let (is_idle, has_records) = (partition.is_idle(), partition.bytes() > 0);
+            let is_idle = partition.is_idle();
+            let has_records = partition.bytes() > 0;
             if let Some(result) = partition.deliver(service) {
                 let topic = Arc::clone(&partition.topic);
                 changes.push(FetchedPartition { topic, partition: partition.wanted.partition, result });

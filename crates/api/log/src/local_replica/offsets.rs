@@ -110,7 +110,8 @@ impl LocalReplica {
         if epoch == current {
             return Ok(Some((current, end)));
         }
-        let (mut low, mut high) = (self.handle.remote_part().local_start.min(end), end);
+        let mut low = self.handle.remote_part().local_start.min(end);
+        let mut high = end;
         let mut last = epoch;
         // Batches below `low` have no later epoch; all batches from `high` on do.
         while low < high {

@@ -78,7 +78,8 @@ impl Forwarder {
             return self.service.queue_batch(batch, permit).await.map(Pending::Local);
         };
         let (answer, pending) = oneshot::channel();
-        let (node, stream) = (leader.node, self.stream_to(leader));
+        let node = leader.node;
+        let stream = self.stream_to(leader);
         match stream.send(Forwarded { batch, permit, answer }).await {
             Ok(()) => Ok(Pending::Remote(pending)),
             Err(mpsc::error::SendError(unsent)) => {
@@ -93,7 +94,8 @@ impl Forwarder {
 
     /// Returns the node that leads the partition, unless it is this node or is not known.
     async fn other_leader(&self, batch: &CheckedBatch) -> Result<Option<Leader>> {
-        let (service, id) = (&self.service, batch.id);
+        let service = &self.service;
+        let id = batch.id;
         let node = match service.router.open_partition(id) {
             Some(handle) => handle.leadership().leader.filter(|leader| *leader != service.router.node()),
             None => match service.leaders.get(id) {

@@ -42,7 +42,8 @@ impl Publications {
             let payload = v1::produce_request::Payload::Records(v1::PlainRecords { records });
             let (id, batch) = service.batch_of(&topic, Some(partition), Some(payload), "").await?;
             service.pay(QuotaKind::ProducerByteRate, || batch.bytes().len()).await;
-            let (idempotency_key, transactional_id) = (String::new(), String::new());
+            let idempotency_key = String::new();
+            let transactional_id = String::new();
             batches.push(CheckedBatch { topic, id, batch, acks: Acks::Quorum, idempotency_key, transactional_id });
         }
         Ok(Self(batches))
@@ -58,7 +59,8 @@ impl Publications {
         let stamp = ProducerStamp { id: producer.id, epoch: producer.epoch, first_sequence: Sequence::new(0) };
         let stored = self.0.iter().cloned().map(|checked| async move {
             let permit = service.budget(Budget::ProduceRequests).acquire(checked.batch.bytes().len()).await?;
-            let (batch, transactional_id) = (checked.batch.in_transaction(stamp), id.to_string());
+            let batch = checked.batch.in_transaction(stamp);
+            let transactional_id = id.to_string();
             service.append(CheckedBatch { batch, transactional_id, ..checked }, permit, true).await
         });
         try_join_all(stored).await.map(drop)

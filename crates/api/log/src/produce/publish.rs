@@ -55,7 +55,8 @@ impl LogService {
     pub async fn publish(&self, request: Publish) -> Result<Vec<Result<Published>>> {
         let Publish { topic: name, messages, idempotency_key, mut permit } = request;
         let topic = self.router.topic(&TopicName::new(&name)?)?;
-        let (count, bytes_max) = (topic.partition_count(), topic.settings.message_bytes_max());
+        let count = topic.partition_count();
+        let bytes_max = topic.settings.message_bytes_max();
         let mut keyless = None;
         let mut by_partition = BTreeMap::<u32, Vec<Batch>>::new();
         for (place, (partition, record)) in messages.into_iter().enumerate() {
@@ -95,7 +96,8 @@ impl LogService {
         partition: u32,
         batches: Vec<(Vec<usize>, ProduceCall)>,
     ) -> Vec<(usize, Result<Published>)> {
-        let (mut outcomes, mut is_held_up) = (Vec::new(), false);
+        let mut outcomes = Vec::new();
+        let mut is_held_up = false;
         for (places, call) in batches {
             let ack = match is_held_up {
                 true => Err(ApiError::new(ErrorCode::LeaderUnavailable, "not sent, because an earlier message failed")),

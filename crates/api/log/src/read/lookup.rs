@@ -91,7 +91,8 @@ impl LogService {
         let handle = self.partition(topic, partition)?;
         let position = checked(&handle, position)?;
         let start = handle.start_of(position).await?;
-        let (mut offset, mut until) = (start.offset, start.position.offset);
+        let mut offset = start.offset;
+        let mut until = start.position.offset;
         if shift != 0 {
             let settings = &self.router.topic(&TopicName::new(topic)?)?.settings;
             let is_compacted =
@@ -100,7 +101,8 @@ impl LogService {
             offset = handle.shift(from, shift, is_compacted).await?;
             until = offset;
         }
-        let (last_stable, marks) = (handle.last_stable(), handle.watermarks());
+        let last_stable = handle.last_stable();
+        let marks = handle.watermarks();
         Ok(v1::PartitionOffset {
             partition,
             offset: offset.to_wire(),
@@ -129,7 +131,8 @@ impl LogService {
         for (lookup, mut found) in lookups.into_iter().zip(result?.offsets) {
             if found.until_offset.is_none() {
                 // An older leader ignores the shift, so offsets have to stand in for records.
-                let (shifted, end) = (found.offset.saturating_add(lookup.position.shift), found.high_watermark);
+                let shifted = found.offset.saturating_add(lookup.position.shift);
+                let end = found.high_watermark;
                 found.offset = shifted.min(end.max(found.offset)).max(found.log_start);
                 found.until_offset = Some(found.offset);
             }

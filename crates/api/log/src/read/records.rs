@@ -185,7 +185,8 @@ fn fitting(header: &BatchHeader, record: Record) -> Result<Record, BatchError> {
 impl Taken {
     /// Reports a record that cannot be read. Consecutive ones with the same reason share one range.
     fn skip(&mut self, offset: Offset, reason: BatchError) {
-        let (start, end) = (offset.to_wire(), offset.saturating_add(1).to_wire());
+        let start = offset.to_wire();
+        let end = offset.saturating_add(1).to_wire();
         let is_new = self.last_reason.as_ref() != Some(&reason);
         if let Some(last) = self.unreadable.last_mut().filter(|last| !is_new && last.end == start) {
             last.end = end;

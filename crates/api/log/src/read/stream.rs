@@ -278,7 +278,8 @@ impl ReadStream<'_> {
 /// Waits for the first record, for as long as a single read may wait. Then waits for more records as the client
 /// requested.
 async fn read(reading: &Reading, bytes_max: usize) -> Result<ReadResult> {
-    let (wait, may_follow) = (Duration::from_millis(limits::READ_WAIT_MS_MAX), reading.may_follow);
+    let wait = Duration::from_millis(limits::READ_WAIT_MS_MAX);
+    let may_follow = reading.may_follow;
     let any = ReadFrom { from: reading.next, bytes_max, bytes_min: 1, wait, may_follow };
     let bytes_min = reading.bytes_min.min(bytes_max);
     let result = reading.handle.read(any).await?;

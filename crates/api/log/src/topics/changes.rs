@@ -160,7 +160,8 @@ impl LogService {
         if !name.contains(['.', '_']) {
             return Ok(());
         }
-        let (image, plain) = (self.router.image(), name.replace('.', "_"));
+        let image = self.router.image();
+        let plain = name.replace('.', "_");
         let is_similar = |other: &&str| *other != name && other.replace('.', "_") == plain;
         match image.topics().map(|topic| topic.name.as_str()).find(is_similar) {
             Some(other) => {
@@ -230,8 +231,10 @@ impl LogService {
     /// Checks a change as the controller would, with the metadata that this node has.
     pub fn validate(&self, command: &Command) -> Result<()> {
         // The change creates no topic and its placement is dropped, so the id and the seed do not matter.
-        let (now, topic_id) = (Timestamp::from_ms(0), TopicId::from_bytes([0; 16]));
-        let (policy, levels) = (self.controller.policy(), Default::default());
+        let now = Timestamp::from_ms(0);
+        let topic_id = TopicId::from_bytes([0; 16]);
+        let policy = self.controller.policy();
+        let levels = Default::default();
         let context = Context { now, topic_id, seed: 0, policy, levels, user: self.creator() };
         let decided = decide(&self.router.image(), command, &context);
         decided.map(drop).map_err(|error| ApiError::new(error.code(), error.to_string()))
@@ -258,7 +261,8 @@ impl LogService {
         };
         let _timed_out = tokio::time::timeout(OPEN_TIMEOUT, opened).await;
         let led = async {
-            let (mut backoff, mut waited) = (BACKOFF, Duration::ZERO);
+            let mut backoff = BACKOFF;
+            let mut waited = Duration::ZERO;
             loop {
                 let replicas = self.cluster_description.replicas(Some(waiting.clone())).await;
                 waiting.retain(|at| !replicas.is_served(*at) && (waited < UNREACHABLE_TIMEOUT || self.can_elect(*at)));

@@ -160,8 +160,8 @@ pub struct QuorumMember {
 /// Returns the Raft group of the metadata; `None` if its leader does not answer.
 pub async fn quorum(service: &LogService) -> Option<Quorum> {
     let leader = controller(service)?;
-    let (led, now) =
-        (service.cluster_description.metadata_replica(leader).await.filter(|led| led.is_leader)?, service.clock.now());
+    let led = service.cluster_description.metadata_replica(leader).await.filter(|led| led.is_leader)?;
+    let now = service.clock.now();
     let own = QuorumMember { node: leader, is_voter: true, entries: led.last_index + 1, heard_at: Some(now) };
     let peers = led.peers.iter().map(|peer| QuorumMember {
         node: NodeId::new(peer.node),

@@ -92,7 +92,8 @@ pub async fn reassign(
     };
     let Err(failure) = submit(service, command).await else { return Ok(()) };
     let image = service.router.image();
-    let (assignment, topic) = (image.assignment(at), image.topic_by_id(at.topic));
+    let assignment = image.assignment(at);
+    let topic = image.topic_by_id(at.topic);
     let is_moving =
         assignment.is_some_and(|assignment| assignment.is_moving() && assignment.target_replicas() != target);
     let has_other_count =

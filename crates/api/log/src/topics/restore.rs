@@ -23,7 +23,8 @@ impl LogService {
 
     pub async fn restore_topic(&self, request: v1::RestoreTopicRequest) -> Result<v1::RestoreTopicResponse> {
         let v1::RestoreTopicRequest { name, id, new_name, skip_damaged } = request;
-        let (new_name, name) = (check_name(new_name.as_ref().unwrap_or(&name))?, check_name(&name)?);
+        let new_name = check_name(new_name.as_ref().unwrap_or(&name))?;
+        let name = check_name(&name)?;
         if new_name != name {
             self.check_not_audit(&new_name)?;
         }
@@ -36,7 +37,8 @@ impl LogService {
             let restored = existing.into_iter().flatten().find(|topic| topic.origin.is_some());
             let advice =
                 restored.map(|topic| format!("; topic '{}' exists, and has been restored already", topic.name));
-            let (error, advice) = (CommandError::NotRestorable { name }, advice.unwrap_or_default());
+            let error = CommandError::NotRestorable { name };
+            let advice = advice.unwrap_or_default();
             return Err(ApiError::new(error.code(), format!("{error}{advice}")));
         };
         let plan =

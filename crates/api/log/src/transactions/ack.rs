@@ -88,7 +88,8 @@ impl LogService {
             None => join(self.retried(|| self.start_own_producer(id)).await?).await?,
         };
         self.retried(|| publications.store(self, &transaction)).await?;
-        let (id, producer) = (self.transactional_id(id)?, transaction.producer);
+        let id = self.transactional_id(id)?;
+        let producer = transaction.producer;
         let end = Command::End(Ending { producer, is_commit: true, raises_epoch: true, ack: Some(ack), spare: None });
         match self.retried(|| self.coordinate(Route::Forward, &id, end.clone())).await {
             Ok(status) => Ok(Some(status.producer)),

@@ -76,7 +76,8 @@ struct Brought {
 impl Brought {
     /// No batch, and the place where the next fetch begins.
     fn nothing(cursor: Cursor) -> Self {
-        let (at, translated) = (cursor.next, Translated { cursor, ..Translated::default() });
+        let at = cursor.next;
+        let translated = Translated { cursor, ..Translated::default() };
         Self { at, translated, log_start: Offset::ZERO, source_end: None }
     }
 }
@@ -94,7 +95,8 @@ impl Copier {
         if self.storing_bytes >= STORING_BYTES_MAX {
             return None;
         }
-        let (now, paced_until) = (self.now(), self.paced_until);
+        let now = self.now();
+        let paced_until = self.paced_until;
         let due = |lane: &Lane| lane.due().map(|due| due.max(paced_until));
         let mut ready: Vec<_> = self
             .lanes
@@ -205,7 +207,8 @@ impl Copier {
         self.part(key).into_iter().for_each(|part| part.step = Step::Busy);
         let reason = format!("in partition {}, {reason}", key.0.partition);
         let command = MirrorCommand::Fail { topic: key.0.topic, reason: reason.clone(), is_skippable };
-        let (service, name) = (self.service.clone(), self.mirror.name.clone());
+        let service = self.service.clone();
+        let name = self.mirror.name.clone();
         // If this is lost, the next attempt finds the same reason.
         let reported = async move { service.change_mirror(&name, command).await };
         self.start(reported, move |copier, _| copier.set_back(key, Trouble::Invalid.with(reason)));
@@ -222,10 +225,13 @@ impl Copier {
         // The queues of a standby must have their copies of old messages first, so its start follows with them.
         let follows_start = part.terms.follows_start && !is_standby;
         let start = follows_start.then(|| new_start(&part.handle, log_start.min(cursor.next))).flatten();
-        let (handle, term, is_empty) = (part.handle.clone(), part.term, batches.is_empty());
+        let handle = part.handle.clone();
+        let term = part.term;
+        let is_empty = batches.is_empty();
         let finish = move |copier: &mut Self| {
             let Some(part) = copier.part(key) else { return };
-            let (copied, is_checked) = (cursor.next, cursor.from >= cursor.next);
+            let copied = cursor.next;
+            let is_checked = cursor.from >= cursor.next;
             part.step = Step::Idle(Box::new(cursor));
             if let Some(end) = source_end.filter(|end| is_checked && *end >= copied) {
                 copier.note(key.0, |progress| progress.advance(copied, end, fetched_at));
@@ -246,7 +252,8 @@ impl Copier {
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
         self.storing_bytes += bytes;
         self.lanes.get_mut(&address).into_iter().for_each(|lane| lane.storing += 1);
-        let (service, name) = (self.service.clone(), self.mirror.name.clone());
+        let service = self.service.clone();
+        let name = self.mirror.name.clone();
         let stored = async move {
             if let Some((proof, link)) = proof {
                 Box::pin(proof.check(&link, &handle, date)).await?;
@@ -323,12 +330,15 @@ async fn fetch(
     let is_outside = |answer: &SourceResult<Fetched>| answer.as_ref().is_err_and(|it| it.kind == Trouble::OutOfRange);
     let outside = from.into_iter().zip(&answers).filter(|(_, answer)| is_outside(answer));
     let outside: Vec<_> = outside.map(|((place, _), _)| Ok((address.clone(), place))).collect();
-    let (starts, ends) = (link.offsets(Bound::Start, &outside).await, link.offsets(Bound::End, &outside).await);
+    let starts = link.offsets(Bound::Start, &outside).await;
+    let ends = link.offsets(Bound::End, &outside).await;
     let convert = move || {
         let mut ranges = starts.into_iter().zip(ends);
         let result = |(wanted, answer): (Wanted, SourceResult<Fetched>)| match (answer, wanted) {
             (Ok(fetched), Wanted { cursor, rules, .. }) => {
-                let (at, log_start, source_end) = (cursor.next, fetched.log_start, Some(fetched.high_watermark));
+                let at = cursor.next;
+                let log_start = fetched.log_start;
+                let source_end = Some(fetched.high_watermark);
                 let translated = translate(cursor, &fetched, rules, date).map_err(Setback::Final)?;
                 Ok(Brought { at, translated, log_start, source_end })
             }

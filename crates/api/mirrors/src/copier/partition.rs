@@ -136,8 +136,10 @@ impl Copier {
     /// Reads the end of a partition's log, where its copy continues.
     pub(super) fn prepare(&mut self, id: TopicPartition) {
         let Some(part) = self.parts.get_mut(&id) else { return };
-        let (key, handle, term, created_at) =
-            ((id, part.number), part.handle.clone(), part.term, part.topic.created_at);
+        let key = (id, part.number);
+        let handle = part.handle.clone();
+        let term = part.term;
+        let created_at = part.topic.created_at;
         if let Some(gap) = last_gap(&handle, handle.watermarks().committed) {
             let copies = part.stage.copies();
             self.note(id, |progress| progress.copied = Some(gap.start));
@@ -148,7 +150,8 @@ impl Copier {
             return;
         }
         part.step = Step::Busy;
-        let (is_standby, is_compacted) = (self.mirror.is_standby, part.topic.settings.is_compacted());
+        let is_standby = self.mirror.is_standby;
+        let is_compacted = part.topic.settings.is_compacted();
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
                 handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
@@ -243,7 +246,8 @@ pub(super) async fn store(
     mut at: Offset,
     batches: Vec<ValidBatch>,
 ) -> SourceResult<Offset> {
-    let (budget, mut tickets) = (service.budget(Budget::ProduceRequests), Vec::with_capacity(batches.len()));
+    let budget = service.budget(Budget::ProduceRequests);
+    let mut tickets = Vec::with_capacity(batches.len());
     let mut result = async {
         for batch in batches {
             let permit = budget.acquire(batch.bytes().len().min(budget.total())).await?;

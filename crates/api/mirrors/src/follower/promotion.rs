@@ -150,7 +150,8 @@ pub(crate) async fn open_topics(service: &MirrorService, name: &str) {
 }
 
 async fn open_closed(service: &MirrorService, name: &str) -> highwater_api_core::Result<()> {
-    let (image, status) = (service.router.image(), service.mirror_status(name).await?);
+    let image = service.router.image();
+    let status = service.mirror_status(name).await?;
     let end = |it: &v1::MirroredPartition| {
         Some(CopyEnd { copied: Offset::new(it.copied?)?, next: Offset::new(it.opens_at?)? })
     };

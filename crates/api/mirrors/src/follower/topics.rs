@@ -170,7 +170,8 @@ impl Follower {
 
     async fn define(&mut self, service: &MirrorService, survey: &Survey<'_>) -> SourceResult<()> {
         let Some(source) = self.source.clone().filter(|_| survey.mirror.phase.follows()) else { return Ok(()) };
-        let (image, mirror) = (service.router.image(), survey.mirror.clone());
+        let image = service.router.image();
+        let mirror = survey.mirror.clone();
         let revisions = Some([image.revision(), source.revision()]);
         if self.defined == revisions {
             return Ok(());

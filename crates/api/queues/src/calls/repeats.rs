@@ -39,7 +39,8 @@ impl Repeats {
     }
 
     pub(super) fn note(&self, partition: TopicPartition, id: &str, (leases, bytes): (Vec<Lease>, usize), now: Instant) {
-        let (Answers { by_key, keys }, key) = (&mut *locked(&self.0), Arc::new((partition, id.to_owned())));
+        let Answers { by_key, keys } = &mut *locked(&self.0);
+        let key = Arc::new((partition, id.to_owned()));
         by_key.insert(Arc::clone(&key), Given { leases, bytes, at: now });
         keys.push_back((key, now));
         while (keys.len() > ANSWERS_MAX || keys.front().is_some_and(|(_, at)| *at + LIFETIME <= now))

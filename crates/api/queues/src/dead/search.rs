@@ -116,8 +116,11 @@ impl LedPartition {
         filter: Filter,
         max: usize,
     ) -> Result<Found> {
-        let (mut found, mut next, used) = (Found::default(), filter.range.start, self.use_of(group));
-        let (image, end) = (self.handle.queues().image(), filter.range.end.min(self.handle.last_stable()));
+        let mut found = Found::default();
+        let mut next = filter.range.start;
+        let used = self.use_of(group);
+        let image = self.handle.queues().image();
+        let end = filter.range.end.min(self.handle.last_stable());
         let Some(queue) = image.queue(group) else { return Ok(found) };
         for _ in 0..STEPS_MAX {
             let mut offsets =

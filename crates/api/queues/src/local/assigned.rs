@@ -98,8 +98,10 @@ impl LocalQueue {
         let holes = self.holes();
         self.inspect(move |leases, queue, context| {
             let idle = leases.assigned_in(ids, of.as_ref(), context.now).filter(|it| it.idle_ms >= idle_ms_min);
-            let ((count, span), (last, next)) = (leases.assigned_span(), leases.position(queue));
-            let (stats, assignees) = (leases.stats(queue, context, &holes), leases.assignees(context));
+            let (count, span) = leases.assigned_span();
+            let (last, next) = leases.position(queue);
+            let stats = leases.stats(queue, context, &holes);
+            let assignees = leases.assignees(context);
             Assignments { stats, count, span, messages: idle.take(max).collect(), assignees, last, next }
         })
         .await

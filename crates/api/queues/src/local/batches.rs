@@ -53,7 +53,8 @@ impl Batches {
 
     /// Returns the number of offsets that follow in the last batch, if the messages are new and consecutive.
     pub fn rest_of_batch(&self, taking: &Taking) -> Option<usize> {
-        let (first, last) = (taking.leases.first()?.offset, taking.leases.last()?.offset);
+        let first = taking.leases.first()?.offset;
+        let last = taking.leases.last()?.offset;
         let mut expected = taking.leases.iter().zip(first.get()..);
         let is_plain = expected.all(|(lease, offset)| lease.attempt == 1 && lease.offset.get() == offset);
         usize::try_from(self.batch_of(last)?.end.records_since(last) - 1).ok().filter(|rest| is_plain && *rest > 0)

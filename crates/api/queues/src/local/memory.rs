@@ -52,7 +52,9 @@ pub struct Memory {
 
 impl MemoryQueue {
     pub fn create(clock: &Clock, name: &str, config: QueueConfig) -> Result<(Self, LocalQueue)> {
-        let (group, worker, mut image) = (GroupId::new(name)?, WorkerId::new(name)?, QueuesImage::default());
+        let group = GroupId::new(name)?;
+        let worker = WorkerId::new(name)?;
+        let mut image = QueuesImage::default();
         image.replay(&QueueRecord::create(group.clone(), config, Offset::ZERO)?);
         let Times { now: wall, trusted, jumped_to } = clock.times();
         let context = Context {

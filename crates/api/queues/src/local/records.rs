@@ -144,7 +144,8 @@ impl Records {
 impl Contents for Records {
     async fn add(&mut self, queue: &LocalQueue, first: Offset, leases: &[Lease]) -> Result<Added> {
         let Some(body) = self.read(queue, first, leases).await? else { return Ok(Added::Missing) };
-        let (mut next, mut count) = (Some(body), 0);
+        let mut next = Some(body);
+        let mut count = 0;
         self.bodies.reserve(leases.len());
         while let Some(mut body) = next {
             if let (Body::Record(record), Some(Lease { is_replayed: true, .. })) = (&mut body, leases.get(count))

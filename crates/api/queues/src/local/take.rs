@@ -102,7 +102,9 @@ impl LocalQueue {
         contents: &mut impl Contents,
     ) -> Result<bool> {
         let Acquired { leases, stall } = self.acquire(max, terms.clone()).await?;
-        let (mut left, mut ended, mut failure) = (leases.as_slice(), Vec::new(), None);
+        let mut left = leases.as_slice();
+        let mut ended = Vec::new();
+        let mut failure = None;
         while let Some(&Lease { offset, token, .. }) = left.first() {
             let log_start = || self.partition().map_or(Offset::ZERO, |partition| partition.watermarks().log_start);
             let outcome = match contents.add(self, offset, left).await {

@@ -27,14 +27,16 @@ impl QueueService {
         }
         // An older leader knows fewer kinds of ids, and does not say how far it has looked.
         self.require(FeatureLevel::SIXTEEN, "a search in all topics")?;
-        let (image, max) = (self.router.image(), if *messages_max == 0 { FOUND_DEFAULT } else { *messages_max });
+        let image = self.router.image();
+        let max = if *messages_max == 0 { FOUND_DEFAULT } else { *messages_max };
         let topics = image.topics().filter(|topic| !topic.is_internal()).map(|topic| topic.name.to_string());
         let mut topics: Vec<String> =
             topics.filter(|name| name >= from_topic && self.may(&Access::topic(Operation::Read, name))).collect();
         topics.sort();
         let _turn = self.budget(Budget::Searches).acquire(1).await?;
         let search = |topic: String| {
-            let (message_id, look_back) = (message_id.clone(), *look_back);
+            let message_id = message_id.clone();
+            let look_back = *look_back;
             self.locate_messages(v1::LocateRequest {
                 topic,
                 message_id,
@@ -44,7 +46,8 @@ impl QueueService {
             })
         };
         let mut answers = stream::iter(topics.clone()).map(search).buffered(TOPICS_AT_ONCE);
-        let (mut all, deadline) = (v1::LocateAnywhereResponse::default(), self.clock.instant() + CALL_TIME_MAX);
+        let mut all = v1::LocateAnywhereResponse::default();
+        let deadline = self.clock.instant() + CALL_TIME_MAX;
         for (place, topic) in topics.into_iter().enumerate() {
             let is_full = all.messages.len() >= max as usize;
             let answer = if is_full { None } else { timeout_at(deadline, answers.next()).await.ok().flatten() };

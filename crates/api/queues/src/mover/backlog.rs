@@ -152,7 +152,9 @@ impl Backlog {
     }
 
     fn note(&mut self, outcomes: Vec<Stored>, ended: &mut Vec<Ended>) {
-        let (mut left, aside_before, sent) = (Vec::new(), self.set_aside.len(), outcomes.len());
+        let mut left = Vec::new();
+        let aside_before = self.set_aside.len();
+        let sent = outcomes.len();
         for (mut letter, outcome) in self.letters.drain(..outcomes.len()).zip(outcomes) {
             if let Stored::Failed { reason, .. } = &outcome {
                 letter.stamp.is_repeated = true;
@@ -198,7 +200,8 @@ impl Backlog {
             })
         });
         let (mut dead, mut gone): (Vec<Letter>, Vec<Letter>) = sorted.await?;
-        let (mut copies, mut bytes) = (Vec::new(), 0);
+        let mut copies = Vec::new();
+        let mut bytes = 0;
         while let Some(letter) = dead.get(copies.len()).filter(|_| bytes <= bytes_max) {
             let Poll::Ready(message) = self.copy_for(queue, records, letter).await? else { break };
             let Some(message) = message else {

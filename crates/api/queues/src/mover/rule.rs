@@ -108,7 +108,8 @@ impl Rule {
         letters: Vec<(Letter, Body)>,
         leads: Pending,
     ) -> BoxFuture<'static, (Links, Vec<Stored>)> {
-        let (count, letters) = (letters.len(), letters.into_iter());
+        let count = letters.len();
+        let letters = letters.into_iter();
         match self.clone() {
             Self::Exchange(queue, _) => {
                 let copy = |(sequence, (letter, body)): (u64, (Letter, Body))| {

@@ -73,7 +73,8 @@ impl QueueService {
     /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay. Of an
     /// endpoint that names none, only the newest do.
     fn rule_of(&self, id: TopicPartition) -> Option<Rule> {
-        let (source, image) = (self.led_sqs_queue(id)?, self.router.image());
+        let source = self.led_sqs_queue(id)?;
+        let image = self.router.image();
         let target = image.redrive_target(&source).cloned();
         (target.is_some() || image.discards_dead_letters(&source)).then_some(Rule::Queue {
             source,

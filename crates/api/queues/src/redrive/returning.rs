@@ -49,7 +49,8 @@ impl QueueService {
         }
         let mut done = v1::MoveDeadResponse { has_more: listed.has_more, next: listed.next, ..Default::default() };
         for (origin, messages) in by_origin {
-            let (count, mut offsets) = (messages.len(), messages.iter().map(|dead| dead.offset).collect::<Vec<_>>());
+            let count = messages.len();
+            let mut offsets = messages.iter().map(|dead| dead.offset).collect::<Vec<_>>();
             if let Some(name) = &origin {
                 let queue = &queue.as_target_of(&self.router.image(), name);
                 let (stored, refusal) = match self.origin_of(queue, &part.topic, name) {
@@ -60,7 +61,8 @@ impl QueueService {
                 (done.left, offsets) = (done.left + (count - stored.len()) as u64, stored);
                 done.left_because = refusal.as_deref().map_or(done.left_because, printable);
             }
-            let (count, what) = (offsets.len() as u64, if origin.is_some() { Move::Drop } else { Move::Redrive });
+            let count = offsets.len() as u64;
+            let what = if origin.is_some() { Move::Drop } else { Move::Redrive };
             if validate_only || count == 0 {
                 done.messages += count;
                 continue;
@@ -159,7 +161,8 @@ impl QueueService {
         to: &Queue,
         records: Vec<v1::Record>,
     ) -> Vec<Stored> {
-        let (mut links, count) = (Links::new(&self.as_node(), String::new()), records.len());
+        let mut links = Links::new(&self.as_node(), String::new());
+        let count = records.len();
         let since = Timestamp::from_ms(self.clock.now().as_ms().saturating_sub(REPEAT_MS));
         let image = self.router.image();
         for (sequence, record) in (0..).zip(records) {
@@ -171,7 +174,8 @@ impl QueueService {
                 since,
                 is_repeated: true,
             };
-            let (message, when_full) = (Arc::new(message), WhenFull::Refuse);
+            let message = Arc::new(message);
+            let when_full = WhenFull::Refuse;
             // As a dead letter, it is not dead-lettered again by a queue that is full.
             let copy = Publication { sequence, message, delay_ms: 0, is_dead_letter: true, stamp, when_full };
             links.publish(Address::in_turn(&image, to, stamp.turn()), copy);

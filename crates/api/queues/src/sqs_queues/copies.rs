@@ -105,7 +105,8 @@ impl QueueService {
         target: &SqsQueue,
         copies: Vec<v1::Record>,
     ) -> Vec<Stored> {
-        let (mut outcomes, mut step) = (Vec::new(), copies.len());
+        let mut outcomes = Vec::new();
+        let mut step = copies.len();
         while let Some(next @ [_, ..]) = copies.get(outcomes.len()..outcomes.len() + step) {
             match self.store_copies(source, partition, target, next.to_vec()).await {
                 Ok(()) => outcomes.resize(outcomes.len() + step, Stored::Yes {}),

@@ -33,7 +33,8 @@ pub(super) struct Line {
 impl Line {
     /// `skipped` is sorted.
     pub(super) fn claim(&mut self, skipped: &[u32], wanted: impl Fn(usize) -> usize) -> Option<(u32, usize)> {
-        let ((partition, ready), count) = (self.first(skipped)?, wanted(self.ready.len()));
+        let (partition, ready) = self.first(skipped)?;
+        let count = wanted(self.ready.len());
         self.turn = partition.wrapping_add(1);
         self.set(partition, ready.saturating_sub(count));
         Some((partition, count))

@@ -26,7 +26,8 @@ impl QueueService {
 
     /// Creates the queue group in the partitions that lack it. An existing group keeps its settings.
     pub(super) async fn create_webhook_queue(&self, webhook: &Webhook, is_new: bool, from_end: bool) -> Result<()> {
-        let (topic, group) = (webhook.topic.to_string(), webhook.group.clone());
+        let topic = webhook.topic.to_string();
+        let group = webhook.group.clone();
         let settings = is_new.then(policy::new_group);
         let request = v1::SetQueueRequest { topic, group, settings, from_end, if_missing: true, ..Default::default() };
         self.set_queue(request).await.map(drop)
@@ -58,7 +59,8 @@ impl QueueService {
     }
 
     pub(super) async fn webhook_queue(&self, webhook: &Webhook) -> Result<v1::WebhookQueue> {
-        let (topic, group) = (webhook.topic.to_string(), webhook.group.clone());
+        let topic = webhook.topic.to_string();
+        let group = webhook.group.clone();
         let config = self.queue_config(&topic, &GroupId::new(&group)?).await?.ok_or_else(|| no_group(webhook))?;
         let partitions =
             self.describe_queue(v1::DescribeQueueRequest { topic, group, partition: None }).await?.partitions;

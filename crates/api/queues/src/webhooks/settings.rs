@@ -37,7 +37,8 @@ impl QueueService {
         };
         // The controller checks it again. Here it is checked so that a refused webhook leaves no queue group behind.
         let webhook = webhook_of(&request, &self.router.image(), &config.unwrap_or_default())?;
-        let ((level, what), group) = (webhook.needed_level(), group?);
+        let (level, what) = webhook.needed_level();
+        let group = group?;
         self.require(level, what)?;
         self.create_webhook_queue(&webhook, config.is_none(), request.from_end).await?;
         let queue = self.webhook_queue(&webhook).await?;

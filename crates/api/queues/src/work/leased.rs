@@ -32,7 +32,8 @@ impl LeasedMessages {
 
     /// Adds a message; replaces an older token of it.
     pub(super) fn insert(&mut self, token: AckToken) {
-        let (offset, serial) = (token.offset, token.serial.get());
+        let offset = token.offset;
+        let serial = token.serial.get();
         self.take(offset);
         self.count += 1;
         let before = self.runs.range_mut(..offset).next_back();
@@ -80,7 +81,8 @@ impl LeasedMessages {
 
 impl Run {
     fn token(&self, start: Offset, place: u64) -> AckToken {
-        let (offset, serial) = (start.saturating_add(place), Serial::new(self.serial + place));
+        let offset = start.saturating_add(place);
+        let serial = Serial::new(self.serial + place);
         AckToken { offset, nonce: self.nonce, serial }
     }
 }

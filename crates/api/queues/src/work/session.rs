@@ -85,7 +85,9 @@ impl WorkStream {
         let worker = Arc::clone(&self.worker);
         let mut ended = std::pin::pin!(worker.until_ended());
         while !(self.is_draining && self.unsettled.is_empty() && self.answers.waiting() == 0) {
-            let (waiting, credit, grant_max) = (self.answers.waiting(), self.credit, self.grant_max);
+            let waiting = self.answers.waiting();
+            let credit = self.credit;
+            let grant_max = self.grant_max;
             let takes_requests = waiting < ANSWERS_WAITING_MAX
                 && self.unsettled.settling.len() < self.settles_max
                 && (self.awaits_news.is_none() || self.unsettled.taking.len() < SETTLES_MAX);
@@ -164,7 +166,8 @@ impl WorkStream {
     }
 
     fn grant(&mut self, partition: u32, asked: usize, bytes: usize) {
-        let (worker, settled_before) = (Arc::clone(&self.worker), self.settled);
+        let worker = Arc::clone(&self.worker);
+        let settled_before = self.settled;
         // One request at a time keeps the messages of a partition in order.
         self.skipped.insert(partition);
         self.unsettled.taking.push(Box::pin(async move {
@@ -200,7 +203,8 @@ impl WorkStream {
 
 impl Drop for WorkStream {
     fn drop(&mut self) {
-        let (mut unsettled, worker) = (std::mem::take(&mut self.unsettled), Arc::clone(&self.worker));
+        let mut unsettled = std::mem::take(&mut self.unsettled);
+        let worker = Arc::clone(&self.worker);
         // When this node stops, the worker is still at work, and another one must not start on the same messages.
         unsettled.is_kept |= worker.service.shutdown.is_requested();
         // The same goes for the end of its token, after which it connects with the next one.

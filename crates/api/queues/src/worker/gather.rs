@@ -40,8 +40,9 @@ impl Worker {
     /// Returns early when the node stops.
     pub fn gather(&self, max: usize, wait: Duration) -> BoxFuture<'_, Result<Deliveries>> {
         self.service.note_poll(self.topic.id, self.group.as_str(), self.name.as_str());
-        let (began, left, (taken, skipped)) =
-            (self.service.clock.instant(), max.clamp(1, MESSAGES_MAX), Default::default());
+        let began = self.service.clock.instant();
+        let left = max.clamp(1, MESSAGES_MAX);
+        let (taken, skipped) = Default::default();
         let mut gathering = Gathering {
             worker: self,
             taken,
@@ -66,7 +67,8 @@ impl Worker {
 
 impl Gathering<'_> {
     async fn run(&mut self) -> Result<()> {
-        let (worker, partitions) = (self.worker, self.worker.partitions());
+        let worker = self.worker;
+        let partitions = self.worker.partitions();
         if partitions.len() == 1 {
             self.take_from_leader(partitions.start).await?;
             if self.deadline <= worker.service.clock.instant() {
@@ -79,13 +81,15 @@ impl Gathering<'_> {
                 return Ok(());
             }
         }
-        let (seat, mut looks) = (worker.take_seat()?, FuturesUnordered::new());
+        let seat = worker.take_seat()?;
+        let mut looks = FuturesUnordered::new();
         let mut may_look = partitions.len() > 1;
         if let Some(turn) = seat.first_turn.filter(|_| may_look) {
             let _not_in_time = timeout(TURN_TIMEOUT, worker.look(&seat, turn)).await;
         }
         while self.left > 0 {
-            let (left, now) = (self.left, worker.service.clock.instant());
+            let left = self.left;
+            let now = worker.service.clock.instant();
             let is_in_time = now < self.deadline.max(self.looks_until);
             let mut claimed = is_in_time.then(|| seat.claim(&self.skipped, |_| left)).flatten();
             if claimed.is_none() {
@@ -143,7 +147,8 @@ impl Gathering<'_> {
     }
 
     async fn take(&mut self, partition: u32, max: usize) -> Result<TakeReply> {
-        let (service, taken) = (&self.worker.service, &mut self.taken);
+        let service = &self.worker.service;
+        let taken = &mut self.taken;
         let place = service.answer_place(Places::Messages).await?;
         let (mut reply, permit) = self.worker.take(partition, max, ANSWER_BYTES.saturating_sub(taken.bytes)).await?;
         let now = service.clock.instant();

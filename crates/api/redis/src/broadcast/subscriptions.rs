@@ -86,7 +86,8 @@ fn size_of(publication: &Publication) -> usize {
 impl Inbox {
     /// Returns whether the subscriber gets the message.
     fn push(&self, notice: Notice, take: impl Fn(usize) -> Option<BytePermit>) -> bool {
-        let (mut backlog, bytes) = (locked(&self.backlog), size_of(notice.publication()));
+        let mut backlog = locked(&self.backlog);
+        let bytes = size_of(notice.publication());
         let count = backlog.notices.len();
         if count >= FREE_PLACES && count == backlog.notices.capacity() {
             // This subscriber may be the one that gives way.

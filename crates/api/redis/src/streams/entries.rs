@@ -164,7 +164,8 @@ impl Stream {
             None => to.permit = Some(memory.acquire(needed).await?),
             Some(true) => {}
             Some(false) => {
-                let (count, topic) = (to.entries.len(), &self.topic);
+                let count = to.entries.len();
+                let topic = &self.topic;
                 let text = format!(
                     "there is no memory for more than {count} entries of '{topic}' in one answer; ask for fewer"
                 );

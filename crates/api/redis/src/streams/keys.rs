@@ -98,7 +98,8 @@ impl Stream {
 
     async fn create(&self, kind: Kind) -> Result<()> {
         const ACTION: &str = "create_stream";
-        let (service, name) = (&self.service, self.name_for(kind));
+        let service = &self.service;
+        let name = self.name_for(kind);
         if self.partition.is_some() {
             return Err(no_stream(&self.topic, service.router.image().topic(&self.topic).map(|topic| &**topic)));
         }

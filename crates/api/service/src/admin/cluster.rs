@@ -152,7 +152,8 @@ impl AdminService {
 
     /// Moves all replicas of a node to another one.
     pub(crate) async fn replace_node(&self, request: v1::ReplaceNodeRequest) -> Result<v1::ReplaceNodeResponse> {
-        let (node, by) = (NodeId::new(request.node), NodeId::new(request.by));
+        let node = NodeId::new(request.node);
+        let by = NodeId::new(request.by);
         self.submit(Command::ReplaceNode { node, by }).await?;
         Ok(v1::ReplaceNodeResponse {})
     }
@@ -205,7 +206,8 @@ impl AdminService {
         let policy = self.controller.policy();
         // Balancing creates no topic and places nothing at random, so the id and the seed do not matter.
         let topic_id = TopicId::new(uuid::Uuid::nil());
-        let (now, levels) = (self.clock.now(), Default::default());
+        let now = self.clock.now();
+        let levels = Default::default();
         let context = highwater_metadata::Context { now, topic_id, seed: 0, policy, levels, user: None };
         if let Ok(decision) = decide(&image, &Command::SetBalancing { is_on: true }, &context) {
             decision.records.iter().for_each(|record| balancing.replay(record));
@@ -224,7 +226,8 @@ impl AdminService {
         let partition = PartitionId::new(partition);
         let topic = self.router.topic(&TopicName::new(topic)?)?;
         if topic.partition(partition).is_none() {
-            let (name, count) = (&topic.name, topic.partition_count());
+            let name = &topic.name;
+            let count = topic.partition_count();
             let message = format!("topic '{name}' has no partition {partition}; it has {count}, numbered from 0");
             return Err(ApiError::new(ErrorCode::UnknownPartition, message));
         }

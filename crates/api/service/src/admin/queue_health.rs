@@ -55,7 +55,8 @@ impl AdminService {
 
     /// Returns the name of a queue in its own protocol and for the commands; `None` if the client may not see it.
     fn shown_queue(&self, image: &MetadataImage, finding: &QueueFinding) -> Option<String> {
-        let (id, group) = (<[u8; 16]>::try_from(finding.id.as_ref()).ok()?, &finding.group);
+        let id = <[u8; 16]>::try_from(finding.id.as_ref()).ok()?;
+        let group = &finding.group;
         let Some(partition) = finding.partition else {
             let queue = image.topology().queue_by_id(QueueId::from_bytes(id))?;
             let vhost = Declarations::new(self, &queue.vhost);

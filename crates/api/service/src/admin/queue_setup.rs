@@ -15,7 +15,8 @@ use crate::{AdminService, Result};
 
 impl AdminService {
     pub(crate) async fn describe_queue_setup(&self, request: v1::DescribeQueueSetupRequest) -> Result<v1::QueueSetup> {
-        let (v1::DescribeQueueSetupRequest { topic: name, group }, image) = (&request, self.router.image());
+        let v1::DescribeQueueSetupRequest { topic: name, group } = &request;
+        let image = self.router.image();
         let topic = self.router.topic(&TopicName::new(name)?)?;
         let described = self.describe_queue(v1::DescribeQueueRequest {
             topic: name.clone(),
@@ -30,7 +31,8 @@ impl AdminService {
                 counts.add_condition(&condition);
                 for part in condition.holders {
                     let all = holders.entry(part.name.clone()).or_default();
-                    let (unacked, silent_ms) = (all.unacked + part.unacked, all.silent_ms.max(part.silent_ms));
+                    let unacked = all.unacked + part.unacked;
+                    let silent_ms = all.silent_ms.max(part.silent_ms);
                     *all = v1::QueueConsumer { unacked, silent_ms, is_stuck: all.is_stuck || part.is_stuck, ..part };
                 }
             }
@@ -57,7 +59,8 @@ impl AdminService {
     async fn describe_declaration(&self, declared: &Declared, topic: &str, setup: &mut v1::QueueSetup) -> Result<()> {
         let vhost = match declared {
             Declared::Amqp(queue) => {
-                let (vhost, name) = (Some(queue.vhost.clone()), Some(queue.name.clone()));
+                let vhost = Some(queue.vhost.clone());
+                let name = Some(queue.name.clone());
                 let listed =
                     self.amqp().list_named_queues(v1::ListNamedQueuesRequest { vhost, name, with_counts: false }).await;
                 setup.declaration = listed.ok().and_then(|mut listed| listed.queues.pop());

@@ -195,7 +195,9 @@ impl Client {
         // The batches are parts of the request, so its permit always covers them.
         let own = permit.split_off(batch.len());
         let permit = own.ok_or_else(|| ApiError::new(ErrorCode::Internal, "a batch is larger than its request"))?;
-        let (acks, first_sequence, transaction) = (terms.acks, terms.first_sequence, terms.transaction.clone());
+        let acks = terms.acks;
+        let first_sequence = terms.first_sequence;
+        let transaction = terms.transaction.clone();
         let options = AppendOptions { first_sequence, acks, permit, transaction, room: Default::default() };
         replica.append(&self.0, batch, options).await.map(PendingBatch)
     }

@@ -88,7 +88,8 @@ impl Client {
     /// Deletes a group without members, and its committed offsets or, for a share group, its queues.
     pub fn delete_coordinated_group<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Result<(), Rejection>> {
         Box::pin(async move {
-            let (id, needs) = (group_id(group)?, [Access::group(Operation::Delete, group)]);
+            let id = group_id(group)?;
+            let needs = [Access::group(Operation::Delete, group)];
             let grant = self.0.authorize("delete_coordinated_group", &needs, &String::new).map_err(of_group)?;
             let delete = async { self.0.coordinated_group(id).await?.delete_of_any_kind().await };
             grant.end(delete.await).map_err(of_group)

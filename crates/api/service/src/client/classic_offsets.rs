@@ -108,7 +108,8 @@ impl Client {
             FetchTopic::Id(id) => *id,
         };
         let error = |code| ApiError::new(code, format!("partition {partition} of the topic with id {id}: {code}"));
-        let (image, unknown) = (self.0.router.image(), || Subject::TopicId.with(error(ErrorCode::UnknownTopic)));
+        let image = self.0.router.image();
+        let unknown = || Subject::TopicId.with(error(ErrorCode::UnknownTopic));
         let name = &image.topic_by_id(id).filter(|topic| !topic.is_internal()).ok_or_else(unknown)?.name;
         let at =
             self.permitted_partition(action, operation, name.as_str(), partition).map_err(|named| error(named.code))?;
@@ -178,7 +179,8 @@ impl Client {
         unstable: &BTreeSet<TopicPartition>,
         lists_ids: bool,
     ) -> GroupOffsets {
-        let (image, mut found) = (self.0.router.image(), BTreeMap::<_, Vec<_>>::new());
+        let image = self.0.router.image();
+        let mut found = BTreeMap::<_, Vec<_>>::new();
         for (at, offset) in offsets {
             if let Some(topic) = image.topic_by_id(at.topic).filter(|topic| !topic.is_internal())
                 && self.0.may(&Access::topic(Operation::Describe, topic.name.as_str()))
@@ -199,7 +201,8 @@ impl Client {
     ) -> BoxFuture<'a, Result<PartitionResults<()>, Rejection>> {
         const ACTION: &str = "delete_group_offsets";
         Box::pin(async move {
-            let (id, needs) = (group_id(group)?, [Access::group(Operation::Delete, group)]);
+            let id = group_id(group)?;
+            let needs = [Access::group(Operation::Delete, group)];
             let grant = self.0.authorize(ACTION, &needs, &String::new).map_err(of_group)?;
             let located = self.permitted_partitions(ACTION, Operation::Read, topics);
             let delete = async { self.0.coordinated_group(id).await?.delete_offsets(found_partitions(&located)).await };

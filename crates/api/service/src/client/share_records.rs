@@ -96,7 +96,8 @@ impl<'a> Exchange<'a> {
     }
 
     async fn send_acks(&mut self, request: &ShareRequest) -> Vec<(SharePartition, Pending)> {
-        let (mut replies, mut locks_ms) = (Vec::new(), Vec::new());
+        let mut replies = Vec::new();
+        let mut locks_ms = Vec::new();
         for (partition, batches) in &request.acks {
             let send = async {
                 let queue = self.session.queue_in(self.leader(*partition)?.handle);
@@ -115,7 +116,8 @@ impl<'a> Exchange<'a> {
     }
 
     async fn fetch(&mut self, request: &ShareFetch, partitions: Vec<SharePartition>) -> Fetching<'a> {
-        let (service, mut replicas) = (&self.client.0, Vec::new());
+        let service = &self.client.0;
+        let mut replicas = Vec::new();
         let mut wait = if partitions.is_empty() { std::time::Duration::ZERO } else { request.wait };
         request.added.iter().for_each(|partition| _ = self.answer.partitions.entry(*partition).or_default());
         for partition in partitions {

@@ -100,7 +100,8 @@ impl Client {
         content: fn(Q) -> Option<K>,
         unknown: &'static str,
     ) -> Requests<K> {
-        let (service, mut is_first) = (self.0.clone(), true);
+        let service = self.0.clone();
+        let mut is_first = true;
         Box::pin(requests.map(move |request| {
             let request = request?;
             service.hold(action, &request)?;

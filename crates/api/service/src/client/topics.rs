@@ -59,7 +59,8 @@ impl Client {
     /// Creates topics, and then waits once until their partitions have leaders. Returns one result for each.
     pub fn create_topics(&self, topics: Vec<NewTopic>) -> BoxFuture<'_, Vec<Result<CreatedTopic>>> {
         Box::pin(async move {
-            let (mut results, mut added) = (Vec::with_capacity(topics.len()), Vec::new());
+            let mut results = Vec::with_capacity(topics.len());
+            let mut added = Vec::new();
             for topic in topics {
                 consume_budget().await;
                 let exists = !topic.request.validate_only;
@@ -86,7 +87,8 @@ impl Client {
     /// [`Client::create_topics`] does with [`NewTopic::refuses_similar_name`].
     pub fn find_or_create_topics(&self, names: Vec<String>) -> BoxFuture<'_, Vec<Result<TopicView>>> {
         Box::pin(async move {
-            let (mut results, mut added) = (Vec::with_capacity(names.len()), Vec::new());
+            let mut results = Vec::with_capacity(names.len());
+            let mut added = Vec::new();
             for name in names {
                 consume_budget().await;
                 let mut found = self.0.permitted_topic("find_or_create_topics", Operation::Describe, &name);
@@ -160,7 +162,8 @@ impl Client {
 
     fn alter_all(&self, changes: Vec<TopicChange>) -> BoxFuture<'_, Vec<Altered>> {
         Box::pin(async move {
-            let (mut results, mut added) = (Vec::with_capacity(changes.len()), Vec::new());
+            let mut results = Vec::with_capacity(changes.len());
+            let mut added = Vec::new();
             for change in changes {
                 consume_budget().await;
                 let mut altered = self.alter_one(change).await;

@@ -62,9 +62,12 @@ impl Channel {
     /// Starts a consumer, and returns its tag.
     pub fn consume(&mut self, request: Consume) -> BoxFuture<'_, Result<Arc<str>>> {
         Box::pin(async move {
-            let (tag, _place) = (self.new_tag(&request.tag)?, self.connection.take_place()?);
+            let tag = self.new_tag(&request.tag)?;
+            let _place = self.connection.take_place()?;
             let Consume { needs_ack, is_exclusive, .. } = request;
-            let (channel, queue, prefetch) = (self.info.number, request.queue.clone(), self.deliveries.prefetch);
+            let channel = self.info.number;
+            let queue = request.queue.clone();
+            let prefetch = self.deliveries.prefetch;
             let unacked = Arc::<AtomicU64>::default();
             // Listed before the check, so that no withdrawal of the permission falls between the two.
             self.connection.add_consumer(ConsumerInfo {
@@ -136,7 +139,8 @@ impl Channel {
             return Ok(Subscribed::default());
         }
         let Consume { needs_ack, is_exclusive, .. } = *request;
-        let (priority, since) = (priority_of(&queue, &request.arguments)?, self.service.clock.now().as_ms());
+        let priority = priority_of(&queue, &request.arguments)?;
+        let since = self.service.clock.now().as_ms();
         // The host of an earlier release cannot take messages back.
         let timeout_ms =
             timeout_ms_of(&queue, &request.arguments)?.filter(|_| self.service.is_at(FeatureLevel::SEVENTEEN));

@@ -238,8 +238,8 @@ impl Channel {
     /// Gives back the messages that have arrived for a consumer that has ended.
     pub(super) fn return_unsent(&mut self) {
         self.memory.leave_line();
-        let (counted, uncounted) =
-            (std::mem::take(&mut self.deliveries.counted), std::mem::take(&mut self.deliveries.uncounted));
+        let counted = std::mem::take(&mut self.deliveries.counted);
+        let uncounted = std::mem::take(&mut self.deliveries.uncounted);
         counted.into_iter().chain(uncounted).for_each(|(address, item)| self.arrive(address, item));
     }
 
@@ -248,7 +248,8 @@ impl Channel {
             return None;
         }
         let Deliveries { shared_prefetch, with_consumers, last_tag, .. } = &self.deliveries;
-        let (has_room, first) = (*shared_prefetch == 0 || *with_consumers < usize::from(*shared_prefetch), *last_tag);
+        let has_room = *shared_prefetch == 0 || *with_consumers < usize::from(*shared_prefetch);
+        let first = *last_tag;
         // The four sources take turns.
         (first..first + 4).find_map(|turn| {
             let source = match turn % 4 {
@@ -297,7 +298,8 @@ impl Channel {
             };
             return match next {
                 Some(Ok((message, permit))) => {
-                    let (consumer, tag) = (Arc::clone(&self.consumers.get(&id)?.tag), self.next_tag(message.size()));
+                    let consumer = Arc::clone(&self.consumers.get(&id)?.tag);
+                    let tag = self.next_tag(message.size());
                     self.await_ack(tag, Origin::Stream(id));
                     Some(Event::Deliver {
                         consumer,
@@ -342,8 +344,8 @@ impl Channel {
         };
         let value = Some(item.message.properties.headers.as_ref()?.get(TRACEPARENT)?.to_string().into());
         let headers = vec![v1::Header { name: TRACEPARENT.to_owned(), value }];
-        let (record, image) =
-            (v1::Record { offset: item.offset.to_wire(), headers, ..Default::default() }, self.service.router.image());
+        let record = v1::Record { offset: item.offset.to_wire(), headers, ..Default::default() };
+        let image = self.service.router.image();
         let queue = image.topology().queue_by_id(id)?;
         let name =
             queue.topic().and_then(|topic| image.topic_by_id(topic)).map_or(&*queue.name, |topic| topic.name.as_str());

@@ -120,7 +120,8 @@ impl Channel {
 
     pub(super) fn send(&mut self, Outgoing { publish, addresses, delay }: Outgoing) {
         self.owed_bytes = addresses.len().saturating_sub(1) * COPY_BYTES;
-        let (sequence, mut message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
+        let sequence = self.confirms.add(addresses.len(), publish.permits);
+        let mut message = Arc::new(publish.message);
         if addresses.is_empty() && publish.is_mandatory {
             message.hide_keys();
             return self.events.push_back(Event::Return(message));

@@ -49,7 +49,8 @@ impl Channel {
             Some(address) => self.links.call(address, Call::Status { is_use: false }).await?.is_some(),
             None => name == REPLY_TO,
         };
-        let (queue, status) = (self.reply_queue(name), QueueStatus { consumers: 1, ..QueueStatus::default() });
+        let queue = self.reply_queue(name);
+        let status = QueueStatus { consumers: 1, ..QueueStatus::default() };
         if exists { Ok((queue, status)) } else { Err(no_queue(&queue.vhost, &queue.name)) }
     }
 

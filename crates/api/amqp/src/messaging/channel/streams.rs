@@ -119,8 +119,8 @@ impl Reader {
     /// Returns the first offset in each partition. An offset outside the log stands for its nearest end.
     async fn starts(&self, given: Option<&Value>) -> Result<Vec<i64>> {
         const FORMS: &str = "it must be first, last, next, an offset, a timestamp, or an age such as 2h or 7D";
-        let (topic, offset) =
-            (self.topic()?, given.filter(|value| !matches!(value, Value::Timestamp(_))).and_then(Value::as_i64));
+        let topic = self.topic()?;
+        let offset = given.filter(|value| !matches!(value, Value::Timestamp(_))).and_then(Value::as_i64);
         let position = given
             .filter(|_| offset.is_none())
             .map_or(Some((END, 0)), |value| position_of(value, self.service.clock.now()));

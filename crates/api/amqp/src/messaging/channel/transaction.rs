@@ -34,7 +34,8 @@ impl Transaction {
         let bytes = outgoing.size();
         self.bytes += bytes;
         let permit = memory.try_acquire(bytes).filter(|_| self.bytes <= MEMORY_SHARE_BYTES).ok_or_else(|| {
-            let (own, all) = (MEMORY_SHARE_BYTES >> 20, memory.total() >> 20);
+            let own = MEMORY_SHARE_BYTES >> 20;
+            let all = memory.total() >> 20;
             let text = format!(
                 "a transaction may have {own} MiB in memory, and a user {all} MiB on a node; commit more often"
             );

@@ -90,7 +90,8 @@ async fn search(
         _ => handle.remote_part().local_start,
     };
     let end = handle.last_stable().get();
-    let (mut next, mut found) = (first.get().max(end.saturating_sub(SEARCHED_MAX)), BTreeSet::new());
+    let mut next = first.get().max(end.saturating_sub(SEARCHED_MAX));
+    let mut found = BTreeSet::new();
     while next < end && !wanted.is_empty() {
         let offsets: Vec<Offset> = (next..end).filter_map(Offset::new).take(RECORDS_PER_READ).collect();
         let (records, searched) = match handle.records_within(&offsets, 1, BUCKET_WAIT).await {

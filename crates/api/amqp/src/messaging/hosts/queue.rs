@@ -74,7 +74,8 @@ impl<'a> QueueHost<'a> {
         links: &'a mut Attached,
     ) -> Result<Box<Self>> {
         let store = Store::open(service, &queue, partition).await?;
-        let ((inherited_end, claims_until), now) = (store.inherited(), service.clock.instant());
+        let (inherited_end, claims_until) = store.inherited();
+        let now = service.clock.instant();
         Ok(Box::new(Self {
             service,
             partition,
@@ -166,7 +167,8 @@ impl<'a> QueueHost<'a> {
 
     /// Takes the requests, and returns the publications among them.
     async fn take_requests(&mut self) -> Result<Vec<Incoming>> {
-        let (requests, mut incoming) = (self.links.take_requests(), Vec::new());
+        let requests = self.links.take_requests();
+        let mut incoming = Vec::new();
         self.lifetime.follow_lead(self.service.clock.lead());
         // In this order, so that a request finds every policy that was answered before it was sent.
         if let Some(queue) = self.changed_queue() {
@@ -215,7 +217,8 @@ impl<'a> QueueHost<'a> {
     }
 
     async fn answer_calls(&mut self) -> Result<()> {
-        let (is_counting, is_retrying) = (self.dead_letters.is_counting(), self.dead_letters.is_retrying());
+        let is_counting = self.dead_letters.is_counting();
+        let is_retrying = self.dead_letters.is_retrying();
         let waits = |call: &Call, since: Instant| {
             let is_recent = self.now < since + CHECK_INTERVAL;
             match call {
@@ -269,7 +272,8 @@ impl<'a> QueueHost<'a> {
     }
 
     async fn status(&mut self) -> Result<QueueStatus> {
-        let (stalled, stored) = (self.dead_letters.stalled().len() as u64, self.store.status().await?);
+        let stalled = self.dead_letters.stalled().len() as u64;
+        let stored = self.store.status().await?;
         Ok(QueueStatus {
             ready: stored.ready + stalled,
             stalled,

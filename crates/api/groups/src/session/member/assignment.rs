@@ -81,7 +81,8 @@ impl Member {
     ) -> (Vec<Start>, Vec<(TopicPartition, TopicName)>) {
         let image = Arc::clone(&self.images.borrow());
         let new: Vec<_> = self.assignment.iter().filter(|at| !self.partitions.0.contains_key(at)).copied().collect();
-        let (mut known, mut unknown) = (Vec::new(), Vec::new());
+        let mut known = Vec::new();
+        let mut unknown = Vec::new();
         for at in new {
             let Some(topic) = image.topic_by_id(at.topic) else { continue };
             if self.partitions.is_revoking_named(&topic.name, at.partition) {
@@ -153,7 +154,9 @@ impl Member {
 
     /// Tells the client the starts that were found, and begins to read there.
     pub(super) fn start(&mut self, starts: Vec<Start>) {
-        let (mut assigned, mut failed, mut again) = (Vec::new(), Vec::new(), Vec::new());
+        let mut assigned = Vec::new();
+        let mut failed = Vec::new();
+        let mut again = Vec::new();
         for (at, start) in starts {
             let is_starting = |partition: &&mut AssignedPartition| matches!(partition.stage, Stage::Starting);
             let Some(partition) = self.partitions.0.get_mut(&at).filter(is_starting) else { continue };

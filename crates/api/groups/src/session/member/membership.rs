@@ -59,14 +59,16 @@ impl Member {
 
     /// Returns the member's identity in its generation; `None` before it is in one.
     pub(super) fn identity(&self) -> Option<Identity> {
-        let (member, generation) = (self.id.get()?.clone(), self.generation?);
+        let member = self.id.get()?.clone();
+        let generation = self.generation?;
         Some(Identity { member, instance: self.opening.instance.clone(), generation })
     }
 
     /// Sends a heartbeat to the coordinator; the answer says whether the group rebalances.
     pub(super) fn send_heartbeat(&mut self) {
         let Some(by) = self.identity().filter(|_| self.heartbeat.is_none() && self.joining.is_none()) else { return };
-        let (coordinator, group) = (self.coordinator.clone(), self.group.clone());
+        let coordinator = self.coordinator.clone();
+        let group = self.group.clone();
         self.heartbeat = Some(Box::pin(async move { coordinator.ask(Command::Heartbeat { group, by }).await }));
     }
 
@@ -108,7 +110,9 @@ impl Member {
     pub(super) fn await_return(self) {
         let limit = RETURN_TIMEOUT.min(self.session_timeout());
         let Some(claim) = self.claim.filter(|_| self.opening.instance.is_none()) else { return };
-        let (coordinator, group, tasks) = (self.coordinator, self.group, self.service.shutdown.clone());
+        let coordinator = self.coordinator;
+        let group = self.group;
+        let tasks = self.service.shutdown.clone();
         let stopped = tasks.requested();
         tasks.spawn(async move {
             tokio::select! {

@@ -57,7 +57,8 @@ impl Member {
             self.refuse_commit(request, &error);
             return Ok(());
         }
-        let (mut offsets, mut refused) = (Vec::with_capacity(commits.len()), Vec::new());
+        let mut offsets = Vec::with_capacity(commits.len());
+        let mut refused = Vec::new();
         for commit in &commits {
             let checked = self.known(&commit.topic, commit.partition).and_then(|(_, known)| {
                 let range = OffsetRange::new(Offset::ZERO, known.end);

@@ -41,7 +41,8 @@ impl Leader<'_> {
         if log.partition.watermarks().committed <= log.partition.last_stable() {
             return Ok(());
         }
-        let (visible, last) = (log.last_id(false).await?, log.last_id(true).await?);
+        let visible = log.last_id(false).await?;
+        let last = log.last_id(true).await?;
         let Some(id) = ids.iter().find(|id| visible < **id && **id <= last) else { return Ok(()) };
         let text =
             format!("entry {id} lies behind an open transaction of another client; try again when that has ended");
@@ -55,7 +56,8 @@ impl Leader<'_> {
         references: References,
         acks: bool,
     ) -> Result<Vec<Removal>> {
-        let (mut removals, mut found) = (vec![Removal::Missing; ids.len()], Vec::new());
+        let mut removals = vec![Removal::Missing; ids.len()];
+        let mut found = Vec::new();
         let wanted =
             ids.iter().zip(&mut removals).zip(are_wanted).filter_map(|(pair, is_wanted)| is_wanted.then_some(pair));
         for (id, removal) in wanted.collect::<Vec<_>>() {
@@ -69,7 +71,8 @@ impl Leader<'_> {
             let first = found.iter().map(|(id, ..)| *id).min().unwrap_or_default();
             released = self.queue.released_by_all(released, first).await?;
         }
-        let (mut erasure, mut places) = (Erasure::default(), Vec::new());
+        let mut erasure = Erasure::default();
+        let mut places = Vec::new();
         for (id, range, removal) in found {
             if !released.overlaps(range) {
                 *removal = Removal::Referenced;

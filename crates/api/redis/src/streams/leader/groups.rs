@@ -117,7 +117,8 @@ impl Leader<'_> {
 
     /// Leases and reads what was stored before the request, as far as the limits allow.
     async fn lease(&self, Take { max, bytes_max, .. }: Take) -> Result<Vec<(Lease, v1::Record)>> {
-        let (terms, mut taking) = (Terms { lease_ms: Some(READ_MS), ..Terms::default() }, Taking::default());
+        let terms = Terms { lease_ms: Some(READ_MS), ..Terms::default() };
+        let mut taking = Taking::default();
         let mut records = Records::within(bytes_max.min(TAKEN_BYTES_MAX), "");
         for round in 0..FIRST_SCANS_MAX {
             if round >= SCANS_MAX && !taking.is_empty() {
@@ -180,7 +181,8 @@ impl Leader<'_> {
                 self.queue.confirm_leader().await?;
             }
             // An earlier leader may have assigned the others.
-            let (mut inherited, mut places) = (Vec::new(), Vec::new());
+            let mut inherited = Vec::new();
+            let mut places = Vec::new();
             let others = ids.iter().zip(&mut acked.results).filter(|(_, is_acked)| acked.has_inherited && !**is_acked);
             for (id, result) in others.collect::<Vec<_>>() {
                 if let Some(offset) = self.log().find(*id).await? {

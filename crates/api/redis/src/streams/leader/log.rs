@@ -112,7 +112,8 @@ impl<'a> Log<'a> {
                 self.within(View::Committed, offsets, span.max, span.last).await?
             }
         };
-        let (found, is_full) = (records.len(), records.iter().map(bytes_at_most).sum::<usize>() >= PAGE_BYTES);
+        let found = records.len();
+        let is_full = records.iter().map(bytes_at_most).sum::<usize>() >= PAGE_BYTES;
         records.truncate(records.partition_point(|record| (span.first..=span.last).contains(&self.ids.of(record))));
         let has_more = is_full && records.len() == found;
         Ok((records, has_more))
@@ -120,7 +121,8 @@ impl<'a> Log<'a> {
 
     /// Returns the first records in a range, until there are `max`, or a page is full, or one has reached the id `last`.
     async fn within(self, view: View, mut offsets: OffsetRange, max: usize, last: RecordId) -> Result<Vec<v1::Record>> {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         while records.len() < max
             && bytes < PAGE_BYTES
             && records.last().is_none_or(|record| self.ids.of(record) < last)
@@ -154,11 +156,13 @@ impl<'a> Log<'a> {
 
     /// Returns the last records before an offset, the newest first, until there are `max` or a page is full.
     pub(super) async fn before(self, view: View, mut end: Offset, max: usize) -> Result<Vec<v1::Record>> {
-        let (mut records, mut bytes, mut step) = (Vec::new(), 0, 1_u64);
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let mut step = 1_u64;
         while records.len() < max && bytes < PAGE_BYTES {
             let erased = self.partition.erased().ranges().range_of(end.saturating_sub(1));
-            let (log_start, kept_end) =
-                (self.partition.watermarks().log_start, erased.map_or(end, |range| range.start));
+            let log_start = self.partition.watermarks().log_start;
+            let kept_end = erased.map_or(end, |range| range.start);
             if kept_end <= log_start {
                 break;
             }
@@ -181,7 +185,8 @@ impl<'a> Log<'a> {
         max: usize,
         bytes_max: usize,
     ) -> Result<VecDeque<v1::Record>> {
-        let (mut kept, mut bytes) = (VecDeque::new(), 0);
+        let mut kept = VecDeque::new();
+        let mut bytes = 0;
         loop {
             let wanted = usize::try_from(offsets.len()).unwrap_or(usize::MAX);
             let page = self.within(view, offsets, wanted, RecordId::MAX).await?;
@@ -253,7 +258,8 @@ fn decoded(
     offsets: OffsetRange,
     (max, bytes_max): (usize, usize),
 ) -> Result<(Vec<v1::Record>, usize), BatchError> {
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut bytes = 0;
     for batch in batches {
         let is_compressed = is_compressed(&batch);
         for (_, record) in each_record(batch)?.within(offsets) {

@@ -27,7 +27,8 @@ pub(super) async fn after_add(service: &RedisService, replica: &LocalReplica, tr
         Keep::From { .. } => true,
     };
     if is_due && service.state().stream_writers.begin_trim(replica.topic.id, trim) {
-        let (replica, node) = (replica.clone(), service.as_node());
+        let replica = replica.clone();
+        let node = service.as_node();
         service.shutdown.spawn_background(async move {
             let mut next = Some(trim);
             while let Some(trim) = next {
@@ -44,15 +45,18 @@ pub(super) async fn after_add(service: &RedisService, replica: &LocalReplica, tr
 
 /// Returns the number of entries that it has removed.
 pub(super) async fn trim(service: &RedisService, replica: &LocalReplica, trim: Trim) -> Result<u64> {
-    let (log, queue) = (Log::of_stream(&replica.handle), LocalQueue::without_group(replica.handle.clone())?);
-    let (log_end, spares) = (log.offsets().end, trim.references == References::Respect);
+    let log = Log::of_stream(&replica.handle);
+    let queue = LocalQueue::without_group(replica.handle.clone())?;
+    let log_end = log.offsets().end;
+    let spares = trim.references == References::Respect;
     let (end, length) = match trim.keep {
         Keep::Last { count } => (log_end, count),
         Keep::From { id } => (log.seek(id).await?, 0),
     };
     // Other trims choose the same oldest entries. One that spares some may choose others, and so runs alone.
     let _turn = service.state().stream_writers.turns.take(Subject::Trims(replica.topic.id), spares).await;
-    let (all, kept) = (OffsetRange::new(log.offsets().start.min(end), end), Kept::of(log));
+    let all = OffsetRange::new(log.offsets().start.min(end), end);
+    let kept = Kept::of(log);
     let excess = kept.count(all).saturating_sub(length);
     let keeps_nothing = length == 0 && kept.count(OffsetRange::new(end.min(log_end), log_end)) == 0;
     let count = match trim.lazy_max {
@@ -127,7 +131,8 @@ impl Kept {
         let mut ranges = Vec::new();
         for range in candidates.iter() {
             let taken = self.count(range).min(count);
-            let (mut start, end) = (range.start, self.after_first(range, taken));
+            let mut start = range.start;
+            let end = self.after_first(range, taken);
             let holes = self.holes.within(OffsetRange::new(start, end));
             for empty in holes.empty_ranges().chain([OffsetRange::new(end, end)]) {
                 ranges.extend(Some(OffsetRange::new(start, empty.start)).filter(|part| !part.is_empty()));

@@ -45,7 +45,8 @@ impl Part {
 impl Reader {
     /// Reads batches. Those that are no slices of the log count against the user's share.
     pub(super) async fn read(&self, request: v1::ReadRequest) -> Result<Answer<v1::ReadResponse>> {
-        let (share, mut reserved) = (self.service.budget(Budget::StreamBatches), None);
+        let share = self.service.budget(Budget::StreamBatches);
+        let mut reserved = None;
         loop {
             let mut answer = self.service.read(request.clone()).await?;
             let bytes = if answer.has_log_slices { 0 } else { bytes_of_records(&answer.message).min(share.total()) };
@@ -79,7 +80,8 @@ impl Reader {
         partition: Option<u32>,
         next: &mut i64,
     ) -> Result<Option<()>> {
-        let (mut scarcity, from) = (pin!(self.until_scarce()), *next);
+        let mut scarcity = pin!(self.until_scarce());
+        let from = *next;
         let bytes_max = if self.service.holder().is_some() { PART_BYTES } else { WINDOW_BYTES };
         for batch in &answer.message.batches {
             let Some(_turn) = unless(&mut scarcity, self.turn.acquire()).await else { return Ok(None) };
@@ -157,7 +159,8 @@ impl Reader {
             return Ok((decode().await?, None));
         }
         let share = self.service.budget(Budget::StreamRecords);
-        let (turn, records) = (self.service.intake().place(self.service.holder()).await?, decode().await?);
+        let turn = self.service.intake().place(self.service.holder()).await?;
+        let records = decode().await?;
         let bytes = records.size_bytes().min(share.total());
         if let permit @ Some(_) = share.try_acquire(bytes) {
             return Ok((records, permit));

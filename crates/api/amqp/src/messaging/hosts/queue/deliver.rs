@@ -50,7 +50,8 @@ impl QueueHost<'_> {
         if room == 0 {
             return Ok(());
         }
-        let (mut unsent, mut deadlines) = (Vec::new(), Vec::new());
+        let mut unsent = Vec::new();
+        let mut deadlines = Vec::new();
         for (lease, body) in self.hold(room).await? {
             // Later messages must not overtake one that returns to the queue.
             let turn = unsent.is_empty().then(|| self.consumers.next_turn()).flatten();
@@ -108,7 +109,8 @@ impl QueueHost<'_> {
 
     /// Notes that a consumer has a message, unless that finds no memory.
     fn item(&mut self, key: Key, lease: &Lease, body: Body) -> Option<Item> {
-        let (offset, mut message) = (lease.offset, body.into_message(&self.queue.name));
+        let offset = lease.offset;
+        let mut message = body.into_message(&self.queue.name);
         message.hide_keys();
         let failures = i64::from(lease.attempt.saturating_sub(1));
         let returns = failures + i64::from(lease.releases);

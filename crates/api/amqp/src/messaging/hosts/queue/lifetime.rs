@@ -48,7 +48,8 @@ impl Lifetime {
 impl QueueHost<'_> {
     /// Deletes the queue if its time has come. Returns whether the host has to end.
     pub(super) async fn is_over(&mut self) -> Result<bool> {
-        let (lifetime, now) = (&mut self.lifetime, self.now);
+        let lifetime = &mut self.lifetime;
+        let now = self.now;
         if std::mem::replace(&mut lifetime.has_consumers, self.consumers.len() > 0) {
             (lifetime.used_at, lifetime.had_consumers) = (now, true);
         }

@@ -103,7 +103,8 @@ impl QueueHost<'_> {
             Some(_) => Outcome::Reject { reason: Reason::new(OVER_LENGTH) },
             None => Outcome::Cancel,
         };
-        let (leases, mut unsent) = (self.store.queue.take(count, &Terms::held(), &mut ()).await?.leases, Vec::new());
+        let leases = self.store.queue.take(count, &Terms::held(), &mut ()).await?.leases;
+        let mut unsent = Vec::new();
         for lease in &leases {
             if length.exceeds(options) {
                 length.messages = length.messages.saturating_sub(1);

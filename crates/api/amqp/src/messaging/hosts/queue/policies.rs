@@ -21,7 +21,8 @@ impl QueueHost<'_> {
         self.store_settlements().await?;
         self.store.configure(self.service, &queue).await?;
         let before = std::mem::replace(&mut self.queue, Arc::clone(&queue));
-        let (old, new) = (&before.options, &queue.options);
+        let old = &before.options;
+        let new = &queue.options;
         if old.max_length_bytes.is_some() != new.max_length_bytes.is_some() {
             self.sizes = Sizes::new(new);
             self.consumers.held().into_iter().for_each(|offset| self.sizes.hold(offset));

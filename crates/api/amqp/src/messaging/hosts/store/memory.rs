@@ -52,14 +52,17 @@ impl MemoryStore {
     pub(super) fn open(service: &AmqpService, queue: &Arc<Queue>) -> Result<(Self, LocalQueue)> {
         let (messages, local) = MemoryQueue::create(&service.clock, QUEUE_GROUP, config_of(queue))?;
         let watched = service.cluster_description.watch_queue(queue.id.to_bytes(), messages.lock().activity.clone());
-        let (memory, (held_back, consumed_at, full)) = (service.memory_of(queue), Default::default());
-        let (service, queue) = (service.clone(), Arc::clone(queue));
+        let memory = service.memory_of(queue);
+        let (held_back, consumed_at, full) = Default::default();
+        let service = service.clone();
+        let queue = Arc::clone(queue);
         Ok((Self { messages, memory, service, queue, held_back, consumed_at, full, _watched: watched }, local))
     }
 
     /// Stores the publications that were held back, as far as there is room.
     pub(super) fn resume(&mut self, links: &Attached) -> Result<()> {
-        let (mut used, mut admitted) = (self.messages.lock().bytes, Vec::new());
+        let mut used = self.messages.lock().bytes;
+        let mut admitted = Vec::new();
         self.held_back.forget_detached(links);
         while let Some(first) = self.held_back.first() {
             match self.reserve(&mut used, first) {
@@ -72,7 +75,8 @@ impl MemoryStore {
     }
 
     pub(super) fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
-        let (mut used, mut admitted) = (self.messages.lock().bytes, Vec::with_capacity(messages.len()));
+        let mut used = self.messages.lock().bytes;
+        let mut admitted = Vec::with_capacity(messages.len());
         for incoming in messages {
             if incoming.waits_for_room() && self.held_back.first().is_some() {
                 self.held_back.push(incoming, links);
@@ -128,7 +132,8 @@ impl MemoryStore {
 
     fn keep(&self, admitted: Vec<(Incoming, BytePermit)>, links: &Attached) -> Result<()> {
         let now = self.service.clock.now();
-        let (mut kept, mut stored) = (self.messages.lock(), Vec::with_capacity(admitted.len()));
+        let mut kept = self.messages.lock();
+        let mut stored = Vec::with_capacity(admitted.len());
         for (incoming, permit) in admitted {
             let head = engine::Message {
                 priority: incoming.priority.map(Priority::of_level).unwrap_or_default(),
@@ -148,7 +153,8 @@ impl MemoryStore {
     fn reserve(&self, used: &mut usize, incoming: &Incoming) -> Result<BytePermit, String> {
         let bytes = incoming.publication.message.size() + OVERHEAD_BYTES;
         let full = |what: &str, limit: usize| {
-            let (name, limit) = (&self.queue, limit >> 20);
+            let name = &self.queue;
+            let limit = limit >> 20;
             format!("{name} is full: {what} may have {limit} MiB in memory; consume faster, or use a durable queue")
         };
         if *used + bytes > MEMORY_SHARE_BYTES {
