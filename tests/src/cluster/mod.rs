@@ -174,7 +174,7 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a node of this cluster");
         let mut settings = self.settings.clone();
         // Earlier releases refuse a setting that they do not know.
-        if std::env::var_os("HIGHWATER_OLD_BINARY").is_none_or(|old| old != self.binary) {
+        if std::env::var_os("HIGHWATER_OLD_BINARY").is_none_or(|old| old != self.binary) || has_redis(&self.binary) {
             settings.insert(0, ("amqp.listen".to_owned(), format!("127.0.0.1:{}", member.amqp_port)));
             settings.insert(0, ("redis.listen".to_owned(), format!("127.0.0.1:{}", member.redis_port)));
         }
@@ -400,4 +400,11 @@ impl Cluster {
     pub fn binary(&self) -> &Path {
         &self.binary
     }
+}
+
+/// Returns whether a binary is of 0.4.0 or later, which has the ports of AMQP and of Redis.
+fn has_redis(binary: &Path) -> bool {
+    let version = std::process::Command::new(binary).arg("--version").output().expect("the binary runs").stdout;
+    let version = String::from_utf8_lossy(&version);
+    !["0.1.", "0.2.", "0.3."].iter().any(|earlier| version.starts_with(&format!("highwater {earlier}")))
 }
