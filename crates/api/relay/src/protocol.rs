@@ -229,12 +229,16 @@ pub enum Call {
     CheckOthers {},
     /// Waits briefly until the rejected messages have reached their dead-letter queues (feature level 17).
     Drain {},
+    /// Keeps further publications back while the caller deletes the queue, and then counts. The link ends that with
+    /// [`Call::Unseal`], or by leaving (feature level 25).
+    Seal {},
+    Unseal {},
 }
 
 oneof! {
     Call {
         Subscribe(subscription) = 1, Cancel { consumer = 1 } = 2, Leave {} = 3, Get {} = 4, Status { is_use = 1 } = 5,
-        Purge {} = 6, Drain {} = 7, CheckOthers {} = 8,
+        Purge {} = 6, Drain {} = 7, CheckOthers {} = 8, Seal {} = 9, Unseal {} = 10,
     }
 }
 

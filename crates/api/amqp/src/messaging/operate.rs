@@ -146,20 +146,38 @@ impl VirtualHost {
                 Err(_) if !if_unused && !if_empty && self.has_stopped_partition(&queue).await => QueueStatus::default(),
                 status => status?,
             };
-            let obstacles = [
-                (if_unused && status.consumers > 0, Misuse::InUse(&queue)),
-                (if_empty && (status.ready + status.delayed > 0 || status.owes_dead_letters), Misuse::NotEmpty(&queue)),
-            ];
-            if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
-                return Err(obstacle.into());
+            if if_unused && status.consumers > 0 {
+                return Err(Misuse::InUse(&queue).into());
             }
-            let can_ask = queue.options.kind != QueueKind::Stream && self.service.is_at(FeatureLevel::DELETION_RULE);
-            if if_empty && can_ask && call_all(links, &queue, Call::CheckOthers {}).await?.is_refused {
-                return Err(Misuse::NotEmpty(&queue).into());
+            if if_empty {
+                check_empty(&queue, &status)?;
+                return self.delete_if_still_empty(links, &queue).await.map(|()| 0);
             }
             self.service.remove_declared_queue(self, &queue).await.map(|()| status.ready)
         };
         deleted.await.or_else(|refusal| if refusal.kind == RefusalKind::NotFound { Ok(0) } else { Err(refusal) })
+    }
+
+    /// Seals the queue, so that no message is confirmed between the last count and the deletion.
+    async fn delete_if_still_empty(&self, links: &mut Links, queue: &Queue) -> Result<()> {
+        let has_hosts = queue.options.kind != QueueKind::Stream;
+        let can_seal = has_hosts && self.service.is_at(FeatureLevel::SHARED_QUEUES);
+        let deleted = async {
+            if can_seal {
+                check_empty(queue, &call_all(links, queue, Call::Seal {}).await?.status)?;
+            }
+            let can_ask = has_hosts && self.service.is_at(FeatureLevel::DELETION_RULE);
+            if can_ask && call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
+                return Err(Misuse::NotEmpty(queue).into());
+            }
+            self.service.remove_declared_queue(self, queue).await
+        };
+        let result = deleted.await;
+        // A deletion with an unknown outcome may still take effect, so its seals end by themselves.
+        if can_seal && result.as_ref().is_err_and(|refusal| refusal.kind != RefusalKind::Unavailable) {
+            let _or_they_expire = call_all(links, queue, Call::Unseal {}).await;
+        }
+        result
     }
 }
 
@@ -206,4 +224,11 @@ async fn call_all(links: &mut Links, queue: &Queue, request: Call) -> Result<Ans
 
 pub(super) fn check_not_stream<'a>(queue: &'a Queue, misuse: fn(&'a Queue) -> Misuse<'a>) -> Result<()> {
     if queue.options.kind == QueueKind::Stream { Err(misuse(queue).into()) } else { Ok(()) }
+}
+
+fn check_empty(queue: &Queue, status: &QueueStatus) -> Result<()> {
+    if status.ready + status.delayed > 0 || status.owes_dead_letters {
+        return Err(Misuse::NotEmpty(queue).into());
+    }
+    Ok(())
 }

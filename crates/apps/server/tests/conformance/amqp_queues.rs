@@ -306,3 +306,37 @@ fn the_last_queue_of_a_long_series_serves_at_once_and_survives_a_power_loss() {
         });
     }
 }
+
+/// The pause moves the publication through all steps of the deletion.
+#[test]
+fn a_deletion_of_an_empty_queue_takes_no_confirmed_message_along() {
+    for partitions in [1, 2] {
+        simulate(3, async |cluster| {
+            for pause_ms in 0..24 {
+                let queue = format!("racing-{pause_ms}");
+                let arguments = Table::from([("x-initial-partitions", Value::I32(partitions))]);
+                let mut publisher = declare_with(cluster, &queue, arguments).await;
+                let mut deleter = connect(cluster, pause_ms % 3).await.unwrap();
+                let delete =
+                    Method::QueueDelete { queue: queue.clone(), if_unused: false, if_empty: true, no_wait: false };
+                let publish = Method::BasicPublish {
+                    exchange: "".into(),
+                    key: queue.as_str().into(),
+                    is_mandatory: true,
+                    is_immediate: false,
+                };
+                let publication = publisher.with_content(&publish, b"late");
+                let (deletion, answer) = tokio::join!(deleter.call(delete), async {
+                    sleep(Duration::from_millis(pause_ms as u64)).await;
+                    publisher.exchange(&publication).await.unwrap()
+                });
+                if matches!(deletion, Method::QueueDeleteOk { .. }) {
+                    assert!(matches!(answer, Method::BasicReturn { .. }), "after {pause_ms} ms: {answer:?}");
+                } else {
+                    assert!(matches!(answer, Method::BasicAck { .. }), "after {pause_ms} ms: {answer:?}");
+                    assert_eq!(publisher.declare(&queue).await, 1);
+                }
+            }
+        });
+    }
+}

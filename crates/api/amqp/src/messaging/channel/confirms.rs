@@ -1,8 +1,10 @@
 //! The publications of a channel that wait for their queues. Outcomes are reported in the order of publishing.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use highwater_api_relay::protocol::Stored;
+use highwater_routing::message::Message;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 
@@ -12,6 +14,8 @@ use super::Event;
 struct Waiting {
     copies: usize,
     is_stored: bool,
+    /// A mandatory message, until one of its queues turns out to exist.
+    returnable: Option<Arc<Message>>,
     permits: Vec<BytePermit>,
 }
 
@@ -45,8 +49,15 @@ impl Confirms {
 
     /// Adds a publication that goes to so many queues, and returns its sequence.
     pub(super) fn add(&mut self, copies: usize, permits: Vec<BytePermit>) -> u64 {
-        self.waiting.push_back(Waiting { copies, is_stored: true, permits });
+        self.waiting.push_back(Waiting { copies, is_stored: true, returnable: None, permits });
         self.first + self.waiting.len() as u64 - 1
+    }
+
+    /// Has the newest publication returned if all its queues are deleted before it reaches them.
+    pub(super) fn return_if_gone(&mut self, message: &Arc<Message>) {
+        if let Some(newest) = self.waiting.back_mut() {
+            newest.returnable = Some(Arc::clone(message));
+        }
     }
 
     /// Exchanges the permits of the waiting publications for those of another budget, as far as that has room. They may wait
@@ -71,6 +82,9 @@ impl Confirms {
             if let Some(waiting) = place.and_then(|place| self.waiting.get_mut(place)) {
                 waiting.copies = waiting.copies.saturating_sub(1);
                 waiting.is_stored &= is_stored;
+                if !matches!(outcome, Stored::Gone {}) {
+                    waiting.returnable = None;
+                }
             }
             if let Stored::Failed { reason, .. } = outcome
                 && self.selected_from.is_none_or(|from| *sequence < from)
@@ -82,7 +96,12 @@ impl Confirms {
 
     /// Adds the events for what is decided. Neighbours with the same outcome share one.
     pub(super) fn report(&mut self, events: &mut VecDeque<Event>) {
-        while let Some(Waiting { is_stored, .. }) = self.waiting.pop_front_if(|waiting| waiting.copies == 0) {
+        while let Some(Waiting { is_stored, returnable, .. }) = self.waiting.pop_front_if(|waiting| waiting.copies == 0)
+        {
+            if let Some(mut message) = returnable {
+                message.hide_keys();
+                events.push_back(Event::Return(message));
+            }
             self.first += 1;
             let Some(from) = self.selected_from.filter(|from| *from < self.first) else { continue };
             let is_alike =

@@ -126,6 +126,9 @@ impl Channel {
             message.hide_keys();
             return self.events.push_back(Event::Return(message));
         }
+        if publish.is_mandatory && !matches!(addresses.as_slice(), [Address::Replies { .. }]) {
+            self.confirms.return_if_gone(&message);
+        }
         let stamp = Stamp { id: (self.links.owner, sequence), since: self.service.clock.now(), is_repeated: false };
         let when_full = if self.confirms.is_selected() { WhenFull::Refuse } else { WhenFull::Wait };
         for address in addresses {

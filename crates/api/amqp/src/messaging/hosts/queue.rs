@@ -6,6 +6,7 @@ mod lifetime;
 mod limits;
 mod partitions;
 mod policies;
+mod seal;
 mod settle;
 
 use std::future::poll_fn;
@@ -23,6 +24,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use self::lifetime::Lifetime;
 use self::partitions::Partitions;
+use self::seal::Seals;
 use self::settle::Settlements;
 use super::CHECK_INTERVAL;
 use super::attached::Attached;
@@ -48,6 +50,7 @@ pub(super) struct QueueHost<'a> {
     dead_letters: Mover,
     sizes: Sizes,
     lifetime: Lifetime,
+    seals: Seals,
     /// The unanswered calls, with the times of their arrival.
     calls: Vec<(LinkId, Call, Instant)>,
     /// Messages below this offset may have been delivered by an earlier leader.
@@ -87,6 +90,7 @@ impl<'a> QueueHost<'a> {
             settlements: Settlements::default(),
             sizes: Sizes::new(&queue.options),
             lifetime: Lifetime::new(now, service.clock.lead()),
+            seals: Seals::default(),
             calls: Vec::new(),
             inherited_end,
             claims_until,
@@ -132,7 +136,10 @@ impl<'a> QueueHost<'a> {
                 self.dead_letters.note_deaths();
             }
             self.dead_letters.advance().await?;
-            let due = [self.claims_until, self.settlements.due, self.next_check()].into_iter().flatten().min();
+            let due = [self.claims_until, self.settlements.due, self.seals.next_end(), self.next_check()]
+                .into_iter()
+                .flatten()
+                .min();
             let has_more = self.room() > 0;
             poll_fn(|context| self.poll_work(context, timer.as_mut(), due, has_more)).await?;
             tokio::task::coop::consume_budget().await;
@@ -195,7 +202,7 @@ impl<'a> QueueHost<'a> {
             }
         }
         self.store.show_consumers(self.consumers.len());
-        Ok(incoming)
+        Ok(self.pass_seals(incoming))
     }
 
     /// Does the part of a call that has to precede the deliveries of this round.
@@ -208,6 +215,8 @@ impl<'a> QueueHost<'a> {
             }
             Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
             Call::Leave {} => self.leave(link),
+            Call::Seal {} => self.seals.add(link, self.now),
+            Call::Unseal {} => self.seals.remove(link),
             Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
             // A test does not wait for the next attempt at a deletion that dead letters have held up.
             Call::Drain {} if self.service.clock.test_clock().is_some() => self.lifetime.deletes_from = self.now,
@@ -224,7 +233,7 @@ impl<'a> QueueHost<'a> {
             match call {
                 Call::Get {} | Call::Purge {} if self.claims_until.is_some() => true,
                 Call::Purge {} => is_recent && (is_counting || is_retrying),
-                Call::Status { .. } => is_recent && is_counting,
+                Call::Status { .. } | Call::Seal {} => is_recent && is_counting,
                 _ => false,
             }
         };
@@ -241,6 +250,10 @@ impl<'a> QueueHost<'a> {
                     answer = found;
                 }
                 Call::Status { .. } => answer.status = self.status().await?,
+                Call::Seal {} => {
+                    self.store.until_confirmed(self.links).await?;
+                    answer.status = self.status().await?;
+                }
                 Call::Purge {} => {
                     answer.status.ready = self.store.queue.purge().await? + self.dead_letters.purge().await?
                 }
@@ -249,7 +262,7 @@ impl<'a> QueueHost<'a> {
                     self.calls.push((link, call, since));
                     continue;
                 }
-                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} | Call::Drain {} => {}
+                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} | Call::Drain {} | Call::Unseal {} => {}
             }
             self.links.send(link, Notice::Answer(answer));
         }
