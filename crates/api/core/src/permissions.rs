@@ -70,7 +70,7 @@ impl Service {
         if self.may_in(&image, access) {
             return self.check_tampering(action, access, about);
         }
-        self.audit_refusal(action, access, about);
+        self.audit_refusal(action, &self.missing_for(access), about);
         Err(self.denied(access))
     }
 
@@ -185,15 +185,21 @@ impl Service {
         }
     }
 
-    /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
-    fn denied(&self, access: &Access<'_>) -> ApiError {
+    /// Returns the permission that the client lacks for a refused access. For an attached queue, it may concern another name.
+    fn missing_for(&self, access: &Access<'_>) -> Access<'static> {
         let user = self.login().name().unwrap_or_default();
         let image = self.router.image();
         // Only a user who may see an attached queue learns what its topic is.
         let sees_it = self.may_in(&image, &Access { operation: Operation::Describe, ..access.clone() });
         let of_topic = image.access_to_records(access).filter(|of_topic| sees_it && !self.may_in(&image, of_topic));
         let of_queue = image.denial_of_queue(user, self.address(), access);
-        let access = of_topic.as_ref().or(of_queue.as_ref()).unwrap_or(access);
+        of_topic.as_ref().or(of_queue.as_ref()).unwrap_or(access).clone().into_owned()
+    }
+
+    /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
+    fn denied(&self, access: &Access<'_>) -> ApiError {
+        let user = self.login().name().unwrap_or_default();
+        let access = &self.missing_for(access);
         let Access { operation, resource, is_prefix, .. } = access;
         let mut name = access.shown_name().into_owned();
         shorten(&mut name, MESSAGE_BYTES_MAX / 2);

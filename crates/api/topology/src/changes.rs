@@ -12,7 +12,7 @@ use highwater_metadata::{Access, Command, Context, Decision, MetadataImage, Repl
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Binding, Creator, Destination, Request};
 use highwater_runtime::step_aside;
-use highwater_types::{FeatureLevel, Operation, TopicId};
+use highwater_types::{FeatureLevel, Operation, ResourceKind, TopicId};
 
 use crate::{Declarations, Result, TopologyService};
 
@@ -81,7 +81,7 @@ impl Declarations {
         Creator(self.service.login().name().map(Into::into))
     }
 
-    /// Checks the permissions of a request, and returns them.
+    /// Checks the permissions of a request, and returns those that the audit records.
     fn authorize(&self, image: &MetadataImage, request: &Request) -> Result<Vec<Access<'static>>> {
         let action = action_of(request);
         let needs = self.needs(image, request);
@@ -95,7 +95,9 @@ impl Declarations {
         {
             queue.check_owner(self.connection)?;
         }
-        Ok(needs.into_iter().map(|need| need.access).collect())
+        // The permissions for the group of an attached queue concern what may happen to it later, not this change.
+        let accesses = needs.into_iter().map(|need| need.access);
+        Ok(accesses.filter(|access| access.resource != ResourceKind::Group).collect())
     }
 }
 

@@ -17,6 +17,7 @@ use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 
 use crate::AdminService;
+use highwater_api_core::error::unknown;
 
 impl AdminService {
     /// Describes the cluster and its nodes.
@@ -120,6 +121,9 @@ impl AdminService {
         let cluster_description = &self.cluster_description;
         let own = self.router.node();
         let node = request.node.map_or(own, NodeId::new);
+        if node != own && self.router.image().node(node).is_none() {
+            return Err(unknown(format!("there is no node {node}; 'highwater cluster status' lists the nodes")));
+        }
         let report = if node == own {
             Some(cluster_description.own()?)
         } else {

@@ -98,6 +98,8 @@ async fn the_cluster_and_the_node_say_what_they_are() {
     let usage = fixture.admin().node_usage(v1::NodeUsageRequest::default()).await.unwrap().into_inner();
     assert_eq!(usage.node, cluster.nodes[0].id);
     assert!(usage.rss_peak_bytes >= usage.rss_bytes && usage.rss_bytes > 0 && usage.data_free_bytes > 0, "{usage:?}");
+    let unknown = fixture.admin().node_usage(v1::NodeUsageRequest { node: Some(99) }).await.unwrap_err();
+    assert_eq!(unknown.code(), Code::NotFound, "{unknown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

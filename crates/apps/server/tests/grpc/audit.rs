@@ -73,6 +73,27 @@ async fn seeks_and_previews_have_records_of_their_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attached_queue_is_created_without_a_deletion_and_refuses_in_the_name_of_its_topic() {
+    let (fixture, admin) = audited().await;
+    let arguments = json!({"x-highwater-topic": "orders"}).to_string();
+    let declare = v1::DeclareNamedQueueRequest { vhost: "/".to_owned(), name: "billing".to_owned(), arguments };
+    ask(&fixture, "admin", "RoutingService/DeclareNamedQueue", declare).await;
+    let rules = [Operation::Describe, Operation::Write]
+        .map(|operation| AccessRule::allow("no-rule", operation, ResourceKind::Topic, "billing"));
+    admin.add_rules(rules.into()).await.unwrap();
+    let publish =
+        v1::PublishToExchangeRequest { vhost: "/".to_owned(), routing_key: "billing".to_owned(), ..Default::default() };
+    ask(&fixture, "no-rule", "RoutingService/PublishToExchange", publish).await;
+    let events = events_until_created(&fixture, "last").await;
+    let of_action = |action: &str| {
+        let events = events.iter().filter(|event| event["action"] == action);
+        events.map(|event| ["operation", "resource"].map(|key| event[key].as_str().unwrap())).collect::<Vec<_>>()
+    };
+    assert_eq!(of_action("declare_queue"), [["create", "topic:billing"], ["alter", "topic:orders"]]);
+    assert_eq!(of_action("publish"), [["write", "topic:orders"]]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_that_is_given_as_a_name_is_not_recorded() {
     let (fixture, admin) = audited().await;
     let token = admin.create_token("ci", "admin", None).await.unwrap();
