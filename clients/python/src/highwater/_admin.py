@@ -57,7 +57,8 @@ def _check_oneofs(descriptor: Any, value: object) -> None:
     for oneof in descriptor.oneofs:
         given = [field.name for field in oneof.fields if value.get(field.name) is not None]
         if len(given) > 1:
-            raise ValueError(f"{descriptor.name} takes only one of {', '.join(given)}")
+            message = f"{descriptor.name} takes only one of {', '.join(given)}"
+            raise ValueError(message)
     for field in descriptor.fields:
         _check_oneofs(field.message_type, value.get(field.name))
 
