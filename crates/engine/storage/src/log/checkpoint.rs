@@ -17,10 +17,14 @@ impl Log {
     /// Replaces the checkpoint of the state machine, durably.
     ///
     /// # Errors
-    /// When the disk fails. If the disk is full, the old checkpoint is unchanged.
+    /// When the log is closed, or the disk fails. If the disk is full, the old checkpoint is unchanged.
     pub fn write_checkpoint(&self, bytes: &[u8]) -> Result<(), FileError> {
         let (disk, flusher, path) = (&self.inner.disk, &self.inner.flusher, self.checkpoint_path());
         let _one_at_a_time = lock(&self.inner.checkpointing);
+        // The folder of a closed log may be gone, which is no failure of the disk.
+        if lock(&self.inner.writer).is_closed {
+            return Err(FileError::io(FileStep::Write, &path)(std::io::Error::other("the log is closed")));
+        }
         let write = || sealed_file::write(&**disk, &path, FileKind::Checkpoint, bytes);
         // After an error other than a full disk, either the old or the new checkpoint may be on the disk.
         flusher.reserve.retry_when_full(write).inspect_err(|error| flusher.poison_unless_full(error))

@@ -61,6 +61,16 @@ fn a_log_that_was_deleted_meanwhile_is_skipped() {
 }
 
 #[test]
+fn a_single_checkpoint_that_comes_after_the_deletion_of_its_log_is_no_failure_of_the_disk() {
+    let (data, logs) = busy(&SimDisk::new(1));
+    logs[0].close().unwrap();
+    data.delete_log(logs[0].key()).unwrap();
+    assert!(logs[0].write_checkpoint(b"late").is_err());
+    assert!(data.flusher().poisoned().is_none());
+    logs[1].write_checkpoint(b"new").unwrap();
+}
+
+#[test]
 fn a_full_disk_changes_nothing_and_leaves_the_reserve_to_single_checkpoints() {
     let disk = SimDisk::new(1);
     let (data, logs) = busy(&disk);
