@@ -69,11 +69,11 @@ impl Source for QueueSource {
                     let labels = Labels::new(place);
                     let leased = handle.queues().activity().load(group).map_or(0, |load| load.leased as u64);
                     let waiting = (condition.role() == QueueRole::DeadLetters)
-                        .then(|| handle.open_messages(queue).saturating_sub(leased));
+                        .then(|| handle.own_open_messages(group, queue).saturating_sub(leased));
                     named.dead.push(labels.clone(), queue.dead_count() as u64 + waiting.unwrap_or(0));
                     named.add(names, condition, at.partition.to_string());
                     for (family, reading) in &mut metrics {
-                        handle.scope().call(|| family.push(labels.clone(), reading(queue, &handle)));
+                        handle.scope().call(|| family.push(labels.clone(), reading(group, queue, &handle)));
                     }
                     for (family, reading) in &mut activities {
                         family.push(labels.clone(), reading(handle.queues().activity(), group));
@@ -157,23 +157,23 @@ const ACTIVITY_METRICS: [(Family, ActivityReading); 2] = [
 ];
 
 /// Returns a value of a queue, given its partition.
-type Reading = fn(&Queue, &PartitionHandle) -> Value;
+type Reading = fn(&GroupId, &Queue, &PartitionHandle) -> Value;
 
 const METRICS: [(Family, Reading); 5] = [
     (
         Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"),
-        |queue, partition| partition.open_messages(queue).into(),
+        |group, queue, partition| partition.own_open_messages(group, queue).into(),
     ),
-    (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |queue, _| {
+    (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |_, queue, _| {
         queue.pause().is_some().into()
     }),
-    (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |queue, _| {
+    (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |_, queue, _| {
         queue.counts().0.into()
     }),
-    (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |queue, _| {
+    (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |_, queue, _| {
         queue.counts().1.into()
     }),
-    (Family::counter("queue_messages_trimmed", "Messages that the log lost before they were done"), |queue, _| {
+    (Family::counter("queue_messages_trimmed", "Messages that the log lost before they were done"), |_, queue, _| {
         queue.counts().2.into()
     }),
 ];

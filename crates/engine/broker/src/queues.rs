@@ -23,7 +23,7 @@ mod error;
 mod handle;
 mod handover;
 mod headers;
-mod priorities;
+mod index;
 mod retained;
 mod scan;
 mod standby;

@@ -209,6 +209,62 @@ fn a_publish_a_purge_and_a_deletion_concern_only_their_queue() {
     });
 }
 
+/// Returns the numbers of waiting messages that AMQP, SQS, the statistics, the list of queues and the metrics show.
+async fn counts(cluster: &Cluster) -> [u64; 5] {
+    let declared = connect(cluster, 2).await.unwrap().call(passive_declare(QUEUE)).await;
+    let Method::QueueDeclareOk { messages, .. } = declared else { panic!("{declared:?}") };
+    let request = json!({"QueueUrl": QUEUE, "AttributeNames": ["All"]});
+    let attributes = Sqs(cluster.clone(), 2).call("GetQueueAttributes", request).await.1;
+    let of_sqs = attributes["Attributes"]["ApproximateNumberOfMessages"].as_str().unwrap().parse().unwrap();
+    let of_stats = stats(cluster, QUEUE).await["waiting"].as_u64().unwrap();
+    let list = cluster.ask("GET /v1/queues", serde_json::Value::Null).await;
+    let listed = list["queues"].as_array().unwrap().iter().find(|queue| queue["group"] == QUEUE).unwrap();
+    let leader = cluster.leader(TOPIC).unwrap();
+    let (_, page) = cluster.http_text(leader, "GET /metrics", "", &serde_json::Value::Null).await.unwrap();
+    let series = format!(r#"highwater_queue_messages_open{{topic="{TOPIC}",partition="0",group="{QUEUE}"}} "#);
+    let of_metrics = page.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse().unwrap();
+    [messages.into(), of_sqs, of_stats, listed["open"].as_u64().unwrap(), of_metrics]
+}
+
+fn passive_declare(queue: &str) -> Method {
+    let mut method = crate::amqp::harness::declare(queue, Table::default());
+    if let Method::QueueDeclare { is_passive, .. } = &mut method {
+        *is_passive = true;
+    }
+    method
+}
+
+#[test]
+fn no_count_of_a_long_backlog_includes_the_messages_of_another_queue() {
+    simulate(3, async |cluster| {
+        let mut client = attach_to_new_topic(cluster, 1).await;
+        attach(cluster, "other", TOPIC).await;
+        cluster.lead(TOPIC, 0).await;
+        let settings = v1::QueueSettings { look_ahead: Some(100), ..Default::default() };
+        cluster.set_queue(TOPIC, QUEUE, settings).await.unwrap();
+        let message = |queue| json!({"value": 1, "headers": {"highwater-queue": format!("{TOPIC}/{queue}")}});
+        let messages: Vec<_> = [QUEUE, "other", "other"].into_iter().cycle().take(1_500).map(message).collect();
+        for _ in 0..4 {
+            cluster.ask(&format!("POST /v1/topics/{TOPIC}/batch"), json!({"messages": messages})).await;
+        }
+        assert_eq!(counts(cluster).await, [2_000; 5]);
+
+        let mut worker = consumer(cluster, 1, 10, false).await;
+        for _ in 0..300 {
+            let (tag, _) = delivery(&mut worker).await.unwrap();
+            ack(&mut worker, tag).await;
+        }
+        drop(worker);
+        until("the acks are stored", async || counts(cluster).await == [1_700; 5]).await;
+        cluster.lead(TOPIC, 1).await;
+        until("the next leader has counted", async || counts(cluster).await == [1_700; 5]).await;
+
+        let purged = client.call(Method::QueuePurge { queue: QUEUE.into(), no_wait: false }).await;
+        assert_eq!(purged, Method::QueuePurgeOk { messages: 1_700 });
+        assert_eq!(counts(cluster).await, [0; 5]);
+    });
+}
+
 #[test]
 fn receives_over_sqs_end_no_message_until_a_limit_is_chosen() {
     for is_attached in [false, true] {

@@ -43,7 +43,7 @@ impl PartitionCounts {
             let (workers, load) = (activity.workers(group), activity.load(group));
             LedQueue {
                 group: group.to_string(),
-                open: handle.open_messages(queue),
+                open: handle.own_open_messages(group, queue),
                 dead: queue.dead_count() as u64,
                 acked: queue.counts().0,
                 pause: queue.pause().map(|pause| pause.reason.to_string()),

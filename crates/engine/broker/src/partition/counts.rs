@@ -2,7 +2,7 @@
 //!
 //! Invariant: no count is too low, and a count from behind the last committed record is zero.
 
-use highwater_groups::queue::Queue;
+use highwater_groups::queue::{GroupId, Queue};
 use highwater_types::{Holes, Offset, OffsetRange};
 
 use super::PartitionHandle;
@@ -71,6 +71,12 @@ impl PartitionHandle {
     pub fn open_messages(&self, queue: &Queue) -> u64 {
         let end = self.reader.last_stable();
         queue.open_count(end, &self.holes())
+    }
+
+    /// Returns that number without the records that the leader knows to be for other queue groups.
+    pub fn own_open_messages(&self, group: &GroupId, queue: &Queue) -> u64 {
+        let foreign = self.queues().activity().load(group).map_or(0, |load| load.foreign);
+        self.open_messages(queue).saturating_sub(foreign)
     }
 
     /// Takes the numbers of records in some segments, in order, from which finished messages may have been removed.

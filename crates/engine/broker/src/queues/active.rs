@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::decider::{GroupRequest, QueueGroups};
 use super::error::QueueError;
+use super::index::Indexed;
 use super::scan::{Purpose, Scanned};
 use crate::decisions::{Batch, PendingReplies, ReplySender};
 use crate::partition::Reader;
@@ -215,8 +216,9 @@ impl ActiveGroup {
                 let decision = self.leases.offer(queue, &scan, context);
                 self.take_in(decision, batch);
             }
-            (Scanned::Indexed(index, bytes), _) => {
+            (Scanned::Indexed(Indexed { index, foreign }, bytes), _) => {
                 self.leases.offer_index(&index, bytes);
+                self.leases.offer_foreign(queue, &foreign, context);
                 self.indexes_after = (index.end() >= self.indexing_to).then(|| now + INDEX_PAUSE);
             }
             (Scanned::Trimmed(start, cause), _) => {

@@ -257,7 +257,7 @@ mod tests {
         drop(stream);
         tokio::time::advance(POLLER_TIMEOUT).await;
         assert_eq!(activity.workers(&group).all, 0);
-        activity.set_load(&group, Load { holders: 1, leased: 1, delayed: 0 }, false);
+        activity.set_load(&group, Load { holders: 1, leased: 1, ..Load::default() }, false);
         assert_eq!(activity.workers(&group).all, 1);
         activity.begin_term(Offset::ZERO);
         assert!(activity.groups.lock().is_empty());

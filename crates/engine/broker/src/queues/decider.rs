@@ -330,7 +330,7 @@ impl Decider for QueueGroups {
         for (name, group) in &mut state.groups {
             let Some(queue) = image.queue(name) else { continue };
             let context = self.seen_by(queue, context);
-            self.activity.set_load(name, group.leases.load(), group.leases.has_message(queue, &context));
+            self.activity.set_load(name, group.leases.load(queue), group.leases.has_message(queue, &context));
             let flow = group.leases.flow(queue, &context);
             self.activity.observe(name, flow, now);
             group.await_memory(context.memory == Supply::Exhausted && flow.obstacle.is_some(), now);

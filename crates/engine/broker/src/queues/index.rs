@@ -1,19 +1,41 @@
-//! Indexes a part of the log by priority, for a queue group with a backlog.
+//! Indexes a part of the log for a queue group with a backlog: its priorities, and the records for other queue groups.
 
 use bytes::Bytes;
-use highwater_groups::queue::{Priority, PriorityIndex};
-use highwater_types::OffsetRange;
+use highwater_groups::queue::{Priority, PriorityIndex, Scan};
 use highwater_types::batch::{BatchError, BatchHeader, Compression, each_record};
-use highwater_types::queue::headers::PRIORITY;
+use highwater_types::queue::headers::{PRIORITY, QUEUE};
+use highwater_types::{Offset, OffsetRange};
 use memchr::memmem::Finder;
 
-use super::headers::priority_of;
+use super::headers::{ScannedGroup, is_for, priority_of};
 use crate::partition::Decompressed;
 
-/// Returns where the batches, which cover a range, have the messages of each priority. With compressed batches, the index
-/// may end earlier.
-pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange) -> Result<PriorityIndex, BatchError> {
-    let (mut index, header_name) = (PriorityIndex::default(), Finder::new(PRIORITY));
+/// What indexing has found in a part of the log.
+#[derive(Default)]
+pub(crate) struct Indexed {
+    pub(super) index: PriorityIndex,
+    /// The records that are addressed to other queue groups, in order.
+    pub(super) foreign: Vec<OffsetRange>,
+}
+
+impl Indexed {
+    pub(super) fn of_scan(scan: &Scan) -> Self {
+        Self { index: PriorityIndex::of_scan(scan), foreign: Vec::new() }
+    }
+
+    fn add_foreign(&mut self, offset: Offset) {
+        let end = offset.saturating_add(1);
+        match self.foreign.last_mut() {
+            Some(last) if last.end == offset => last.end = end,
+            _ => self.foreign.push(OffsetRange::new(offset, end)),
+        }
+    }
+}
+
+/// Indexes the batches that cover a range. With compressed batches, the index may end earlier.
+pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedGroup) -> Result<Indexed, BatchError> {
+    let mut found = Indexed::default();
+    let header_names = [Finder::new(PRIORITY), Finder::new(QUEUE)];
     let mut decompressed = Decompressed::default();
     for bytes in batches {
         let head = BatchHeader::read(&bytes)?;
@@ -21,22 +43,30 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange) -> Result<Prior
             range.end = head.base_offset;
             break;
         }
-        // Most batches have no priorities, and searching their bytes is much cheaper than decoding them.
-        if head.compression == Compression::None && header_name.find(&bytes).is_none() {
-            index.add(Priority::DEFAULT, OffsetRange::new(head.base_offset, head.next_offset()).intersection(range));
+        // Most batches have neither header, and searching their bytes is much cheaper than decoding them.
+        if head.compression == Compression::None && header_names.iter().all(|name| name.find(&bytes).is_none()) {
+            let offsets = OffsetRange::new(head.base_offset, head.next_offset());
+            found.index.add(Priority::DEFAULT, offsets.intersection(range));
             continue;
         }
+        // Counts leave out open and aborted transactions already.
+        let may_be_hole = head.is_transactional && name.reads_uncommitted;
         let mut runs: Vec<(Priority, OffsetRange)> = Vec::new();
         for (offset, record) in each_record(bytes)?.within(range) {
             decompressed.count(&head, &record);
-            let (priority, end) = (record.map_or(Priority::DEFAULT, |it| priority_of(&it)), offset.saturating_add(1));
-            match runs.last_mut().filter(|(last, _)| *last == priority) {
-                Some((_, run)) => run.end = end,
-                None => runs.push((priority, OffsetRange::new(offset, end))),
+            if !may_be_hole && record.as_ref().is_ok_and(|record| !is_for(record, &name.topic, &name.group)) {
+                found.add_foreign(offset);
+                continue;
+            }
+            let priority = record.map_or(Priority::DEFAULT, |record| priority_of(&record));
+            let end = offset.saturating_add(1);
+            match runs.last_mut() {
+                Some((last, run)) if *last == priority => run.end = end,
+                _ => runs.push((priority, OffsetRange::new(offset, end))),
             }
         }
-        runs.into_iter().for_each(|(priority, run)| index.add(priority, run));
+        runs.into_iter().for_each(|(priority, run)| found.index.add(priority, run));
     }
-    index.extend_to(range.end);
-    Ok(index)
+    found.index.extend_to(range.end);
+    Ok(found)
 }

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, TrimCause, Unreadable};
+use highwater_groups::queue::{GroupId, Priority, Reason, Scan, TrimCause, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
 use highwater_types::{Offset, OffsetRange};
 
 use super::headers::ScannedGroup;
-use super::priorities::index;
+use super::index::{Indexed, index};
 use crate::partition::{Decompressed, ReadError, Reader, RecordsError, decode_batches};
 
 /// The most bytes for each read.
@@ -33,7 +33,7 @@ pub(crate) enum Scanned {
     /// The part of the range that was read.
     Read(Scan),
     /// The index of the part that was read, and the size of that part in bytes.
-    Indexed(PriorityIndex, u64),
+    Indexed(Indexed, u64),
     /// The start of the log, which is after the start of the range.
     Trimmed(Offset, TrimCause),
     /// The read failed, or returned nothing although the range is committed.
@@ -50,7 +50,7 @@ pub(super) async fn scan(
 ) -> (GroupId, Purpose, Scanned) {
     let group = name.group.clone();
     let scanned = match (retained, purpose) {
-        (Some(scan), Purpose::Index) => Ok(Scanned::Indexed(PriorityIndex::of_scan(&scan), 0)),
+        (Some(scan), Purpose::Index) => Ok(Scanned::Indexed(Indexed::of_scan(&scan), 0)),
         (Some(scan), _) => Ok(Scanned::Read(scan)),
         (None, _) => read(&reader, name, purpose, wanted).await,
     };
@@ -104,7 +104,7 @@ async fn read(
     batches.retain(|batch| !BatchHeader::read(batch).is_ok_and(|head| head.base_offset >= range.end));
     let bytes = u64::try_from(batches.iter().map(Bytes::len).sum::<usize>()).unwrap_or(u64::MAX);
     let decode = move |batches| match purpose {
-        Purpose::Index => index(batches, range).map(|index| Scanned::Indexed(index, bytes)),
+        Purpose::Index => index(batches, range, &name).map(|index| Scanned::Indexed(index, bytes)),
         Purpose::InOrder | Purpose::Ahead(_) => taken(batches, range, &name).map(Scanned::Read),
     };
     Ok(decode_batches(batches, decode).await.map_err(|_| RecordsError::BrokenOff)??)

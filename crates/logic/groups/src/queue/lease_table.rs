@@ -27,6 +27,7 @@ mod delay_index;
 mod delays;
 mod expiries;
 mod flow;
+mod foreign;
 mod handover;
 mod holds;
 mod index;

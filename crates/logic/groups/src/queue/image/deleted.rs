@@ -55,6 +55,11 @@ impl Queue {
         }
     }
 
+    /// Returns the offset below which compaction may have removed unfinished messages.
+    pub(in crate::queue) const fn compacted_below(&self) -> Offset {
+        self.deleted.compacted_below
+    }
+
     pub(super) fn count_compacted(&mut self, below: Offset, messages: u64) {
         if below > self.deleted.compacted_below {
             self.deleted.compacted_below = below;

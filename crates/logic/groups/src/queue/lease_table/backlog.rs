@@ -10,6 +10,7 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
+use super::foreign::ForeignRecords;
 use super::slots::State;
 use super::step::{Step, View};
 use crate::queue::command::{Context, Decision};
@@ -24,6 +25,7 @@ use crate::queue::record::Change;
 #[derive(Debug)]
 pub(super) struct Backlog {
     pub(super) unscanned: PriorityIndex,
+    pub(super) foreign: ForeignRecords,
     /// The end of the last range that was scanned ahead.
     pub(super) scanned_to: Offset,
     /// The reading that a new leader would have to repeat, in offsets and in bytes.
@@ -32,7 +34,12 @@ pub(super) struct Backlog {
 
 impl Backlog {
     pub(super) fn new(queue: &Queue) -> Self {
-        Self { unscanned: queue.priorities().clone(), scanned_to: Offset::ZERO, unrecorded: (0, 0) }
+        Self {
+            unscanned: queue.priorities().clone(),
+            foreign: ForeignRecords::default(),
+            scanned_to: Offset::ZERO,
+            unrecorded: (0, 0),
+        }
     }
 }
 
@@ -40,8 +47,11 @@ impl LeaseTable {
     /// Returns the part of the log to index next; `None` while scanning in order keeps up with the log.
     pub fn next_to_index(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
         let start = queue.first_unfinished(self.backlog.unscanned.end().max(self.cursor));
-        let is_needed = start < context.log_end && self.has_backlog(View { queue, context });
-        is_needed.then(|| OffsetRange::new(start, context.log_end))
+        let view = View { queue, context };
+        if start >= context.log_end || !self.has_backlog(view) && self.scan_limit(view) > 0 {
+            return None;
+        }
+        Some(OffsetRange::new(start, context.log_end))
     }
 
     /// Takes the index of a part of the log, which has a size of `bytes`.
@@ -88,11 +98,13 @@ impl LeaseTable {
         self.backlog.unrecorded.0 = self.backlog.unrecorded.0.saturating_add(scan.range.len());
     }
 
-    /// Records the index for the next leader if enough was read since the last time.
+    /// Records the index for the next leader if enough was read since the last time. A part with records for other queue
+    /// groups is not recorded, because the next leader has to find those again.
     pub fn record_index(&mut self, queue: &Queue, context: &Context) -> Decision {
         let mut step = Step::new(&self.group, queue, context);
         let (offsets, bytes) = self.backlog.unrecorded;
-        if offsets >= limits::INDEX_RECORD_OFFSETS || bytes >= limits::INDEX_RECORD_BYTES {
+        let is_due = offsets >= limits::INDEX_RECORD_OFFSETS || bytes >= limits::INDEX_RECORD_BYTES;
+        if is_due && self.backlog.foreign.is_empty() {
             self.backlog.unrecorded = (0, 0);
             // The next leader has none of the slots.
             let mut index = PriorityIndex::default();

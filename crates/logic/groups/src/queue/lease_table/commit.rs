@@ -99,6 +99,7 @@ impl LeaseTable {
         self.unlock(range);
         self.rescans.remove(range);
         self.delays.remove(range);
+        self.backlog.foreign.remove(range);
     }
 
     fn unlock(&mut self, range: OffsetRange) {

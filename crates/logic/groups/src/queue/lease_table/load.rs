@@ -17,6 +17,8 @@ pub struct Load {
     pub leased: usize,
     /// Workers that have messages.
     pub holders: usize,
+    /// Unfinished records that are addressed to other queue groups.
+    pub foreign: u64,
 }
 
 /// A worker that has messages.
@@ -40,9 +42,10 @@ impl LeaseTable {
     }
 
     /// Returns the load, in constant time.
-    pub fn load(&self) -> Load {
+    pub fn load(&self, queue: &Queue) -> Load {
         let [.., leased, settling] = self.slots.counts;
-        Load { delayed: self.delayed_count(), leased: leased + settling, holders: self.workers.indexes.len() }
+        let foreign = self.backlog.foreign.count(queue, OffsetRange::new(Offset::ZERO, Offset::MAX));
+        Load { delayed: self.delayed_count(), leased: leased + settling, holders: self.workers.indexes.len(), foreign }
     }
 
     /// Returns up to `max` messages with slots from an offset on, ordered by offset: either the delayed ones that are due

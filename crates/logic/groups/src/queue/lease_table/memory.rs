@@ -55,7 +55,8 @@ impl LeaseTable {
         let slots = self.slots.len() + scanned;
         let leases = self.slots.leased().max(self.assignments.messages.len());
         let workers = self.workers.indexes.len() + self.assignments.assignees_count();
-        let indexes = self.delays.bytes() + self.rescans.bytes() + self.backlog.unscanned.bytes();
+        let backlog = self.backlog.unscanned.bytes() + self.backlog.foreign.bytes();
+        let indexes = self.delays.bytes() + self.rescans.bytes() + backlog;
         slots * SLOT_BYTES + leases * LEASE_BYTES + workers * WORKER_BYTES + indexes
     }
 

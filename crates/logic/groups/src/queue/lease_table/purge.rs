@@ -16,7 +16,12 @@ use crate::queue::record::Change;
 impl LeaseTable {
     /// Returns how many messages before `end` a purge would cancel.
     pub fn waiting_count(&self, queue: &Queue, end: Offset, holes: &Holes) -> u64 {
-        self.waiting(queue, end).iter().map(|range| holes.records(range)).sum()
+        self.count_messages(queue, &self.waiting(queue, end), holes)
+    }
+
+    fn count_messages(&self, queue: &Queue, offsets: &RangeSet, holes: &Holes) -> u64 {
+        let messages = |range| holes.records(range).saturating_sub(self.backlog.foreign.count(queue, range));
+        offsets.iter().map(messages).sum()
     }
 
     pub(super) fn purge(&mut self, step: &mut Step<'_>, ticket: Ticket, end: Offset, holes: &Holes) {
@@ -37,7 +42,7 @@ impl LeaseTable {
         }
         // Keeps the messages that are not scanned from being delivered while the record is in flight.
         self.cursor = self.cursor.max(end);
-        let messages = usize::try_from(waiting.iter().map(|range| holes.records(range)).sum::<u64>());
+        let messages = usize::try_from(self.count_messages(queue, &waiting, holes));
         let absent: Vec<OffsetRange> = holes.empty_ranges().flat_map(|empty| waiting.take(empty)).collect();
         for (cause, ranges) in [(DropCause::Absent, absent), (DropCause::Cancelled, waiting.iter().collect())] {
             if !ranges.is_empty() {

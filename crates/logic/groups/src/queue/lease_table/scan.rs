@@ -68,7 +68,7 @@ impl LeaseTable {
 
     /// Returns how many messages may be scanned now. Scanning starts when half of the look-ahead is used up, refills
     /// it, and stops at the limit of the window.
-    fn scan_limit(&self, view: View<'_>) -> usize {
+    pub(super) fn scan_limit(&self, view: View<'_>) -> usize {
         let look_ahead = view.look_ahead();
         let ready = if self.cursor < self.claimed_end { 0 } else { self.ready_count() };
         // At the limit of dead messages nothing is delivered, and scanning could find unreadable messages, which are
@@ -175,7 +175,8 @@ impl LeaseTable {
         let again = self.rescans.offsets_within(OffsetRange::new(Offset::ZERO, self.cursor));
         let rest = OffsetRange::new(self.cursor, Offset::MAX);
         let ahead = self.slots.range(rest).count() as u64 + self.delayed_on_disk().offsets_within(rest);
-        queue.open_between(self.cursor, context.log_end, holes).saturating_add(again).saturating_sub(ahead)
+        let foreign = self.backlog.foreign.count(queue, rest);
+        queue.open_between(self.cursor, context.log_end, holes).saturating_add(again).saturating_sub(ahead + foreign)
     }
 
     /// Returns the first offset that is neither scanned nor done.
