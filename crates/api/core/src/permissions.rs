@@ -70,8 +70,9 @@ impl Service {
         if self.may_in(&image, access) {
             return self.check_tampering(action, access, about);
         }
-        self.audit_refusal(action, &self.missing_for(access), about);
-        Err(self.denied(access))
+        let missing = self.missing_for(access);
+        self.audit_refusal(action, &missing, about);
+        Err(self.denied(&missing))
     }
 
     /// Checks all permissions of an operation. If it changes something, the audit records it with the outcome that
@@ -105,7 +106,7 @@ impl Service {
             // A withdrawal between the check and the note would otherwise be seen by nobody.
             && !self.may(access)
         {
-            return Err(self.denied(access));
+            return Err(self.denied(&self.missing_for(access)));
         }
         Ok(())
     }
@@ -152,7 +153,10 @@ impl Service {
     pub fn until_withdrawn(&self) -> BoxFuture<'_, ApiError> {
         Box::pin(async move {
             let refused = |image: &MetadataImage| {
-                self.in_use().iter().find(|access| !self.may_in(image, access)).map(|access| self.denied(access))
+                self.in_use()
+                    .iter()
+                    .find(|access| !self.may_in(image, access))
+                    .map(|access| self.denied(&self.missing_for(access)))
             };
             let is_over = |image: &MetadataImage| !self.has_valid_login(image) || refused(image).is_some();
             let mut renewals = self.request.session.renewals();
@@ -199,7 +203,6 @@ impl Service {
     /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
     fn denied(&self, access: &Access<'_>) -> ApiError {
         let user = self.login().name().unwrap_or_default();
-        let access = &self.missing_for(access);
         let Access { operation, resource, is_prefix, .. } = access;
         let mut name = access.shown_name().into_owned();
         shorten(&mut name, MESSAGE_BYTES_MAX / 2);

@@ -66,7 +66,12 @@ impl LogService {
     }
 
     /// Stores a batch at the leader, wherever that is.
-    async fn produce_singles(self, topic: String, partition: PartitionId, batch: Bytes) -> Result<AppendAck> {
+    async fn produce_singles(self, topic: Arc<Topic>, partition: PartitionId, batch: Bytes) -> Result<AppendAck> {
+        // The request has only the name, which a new topic may have taken while the messages waited.
+        if self.router.image().topic_by_id(topic.id).is_none() {
+            return Err(ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' was deleted", topic.name)));
+        }
+        let topic = topic.name.to_string();
         let payload = Some(v1::produce_request::Payload::Batch(batch));
         let request = v1::ProduceRequest { topic, partition: Some(partition.get()), payload, ..Default::default() };
         // Each message holds its own permit.
@@ -152,7 +157,7 @@ impl SingleWriter {
 
     fn send(&mut self) {
         let Some((batch, singles)) = self.appender.close() else { return };
-        let topic = singles.first().map(|single| single.topic.name.to_string()).unwrap_or_default();
+        let Some(topic) = singles.first().map(|single| Arc::clone(&single.topic)) else { return };
         let sent = batch.map(|batch| Box::pin(self.service.clone().produce_singles(topic, self.partition, batch)) as _);
         self.appender.track(singles, sent);
     }
