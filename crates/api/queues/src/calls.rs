@@ -188,8 +188,33 @@ pub(crate) struct Attend {
 
 message! { Attend { streams = 1, pinned_streams = 2, pollers = 3 } }
 
-/// Asks whether the queue group has assignees or assigned messages. Needs feature level 25.
+/// Keeps records out of the partition, and then looks at its messages. Needs feature level 25, as do the next two calls.
+#[derive(Clone, Debug)]
+pub(crate) struct Seal {
+    pub(crate) id: u64,
+}
+
+message! { Seal { id = 1 } }
+
+#[derive(Debug, Default)]
+pub struct SealReply {
+    /// The unfinished messages of the queue group that no worker has, without the dead ones.
+    pub waiting: u64,
+    pub dead: u64,
+    pub others_have_messages: bool,
+}
+
+message! { SealReply { waiting = 1, dead = 2, others_have_messages = 3 } }
+
 #[derive(Debug)]
+pub(crate) struct LiftSeal {
+    pub(crate) id: u64,
+}
+
+message! { LiftSeal { id = 1 } }
+
+/// Asks whether the queue group has assignees or assigned messages.
+#[derive(Clone, Debug)]
 pub(crate) struct FindAssignees {}
 
 message! { FindAssignees {} }

@@ -242,7 +242,7 @@ impl QueueService {
             return Ok(());
         }
         let node = self.as_node().into_entry_node();
-        let replies = Worker::observer(&node, topic, group, NO_NAME, None)?.call_all(|| FindAssignees {}).await?;
+        let replies = Worker::observer(&node, topic, group, NO_NAME, None)?.call_all(FindAssignees {}).await?;
         if replies.iter().any(|reply| reply.has_assignees) {
             return Err(ApiError::invalid(format!(
                 "the group '{group}' of topic '{topic}' has consumers that read it as a stream; choose another name"
@@ -285,19 +285,36 @@ impl QueueService {
 
     /// Deletes a queue as its own protocol does, with the same permission. Its group alone would be created again.
     pub(crate) async fn delete_declared(&self, declared: &Declared, request: &v1::DeleteQueueRequest) -> Result<()> {
-        if !declared.is_adopted() {
-            let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
-            let obstacle = match self.obstacle_to_deleting(&topic, &request.group).await {
-                Err(_) if self.cluster_description.has_stopped_readers(topic.id).await => Some(
-                    "the other readers of this queue are unknown, because its partition or a group coordinator has stopped \
-                     after a bug; see 'highwater cluster health', or delete the queue for all readers",
-                ),
-                obstacle => obstacle?,
-            };
-            if let Some(obstacle) = obstacle {
-                return Err(ApiError::invalid(format!("{obstacle} with 'highwater topic delete {}'", topic.name)));
-            }
+        if declared.is_adopted() {
+            return self.delete_definition(declared).await;
         }
+        let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
+        self.check_no_obstacle(&topic, &request.group).await?;
+        if !self.is_at(FeatureLevel::SHARED_QUEUES) || !self.other_readers(&topic).await?.exist {
+            return self.delete_definition(declared).await;
+        }
+        let seal = self.seal_topic(topic.id, &request.group).await?;
+        self.check_no_obstacle(&topic, &request.group).await?;
+        seal.delete(self.delete_definition(declared)).await
+    }
+
+    async fn check_no_obstacle(&self, topic: &Topic, group: &str) -> Result<()> {
+        let obstacle = match self.obstacle_to_deleting(topic, group).await {
+            Err(_) if self.cluster_description.has_stopped_readers(topic.id).await => Some(
+                "the other readers of this queue are unknown, because its partition or a group coordinator has stopped \
+                 after a bug; see 'highwater cluster health', or delete the queue for all readers",
+            ),
+            obstacle => obstacle?,
+        };
+        match obstacle {
+            Some(obstacle) => {
+                Err(ApiError::invalid(format!("{obstacle} with 'highwater topic delete {}'", topic.name)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn delete_definition(&self, declared: &Declared) -> Result<()> {
         match declared {
             Declared::Amqp(queue) => {
                 Ok(self.remove_declared_queue(&Declarations::new(self, &queue.vhost), queue).await?)

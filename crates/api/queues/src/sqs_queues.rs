@@ -42,7 +42,7 @@ impl QueueService {
         let topic = self.sqs_topic(queue)?;
         let observer = of_queue(Worker::observer(self, topic.name.as_str(), queue.group(), SQS_GROUP, None)?, queue)?;
         let mut sum = Counts::default();
-        for part in observer.call_all(|| Count {}).await?.into_iter().map(|reply| reply.counts) {
+        for part in observer.call_all(Count {}).await?.into_iter().map(|reply| reply.counts) {
             sum.visible += part.visible;
             sum.in_flight += part.in_flight;
             sum.delayed += part.delayed;

@@ -99,7 +99,7 @@ impl SqsOperations {
             };
             let purge = async {
                 let queue = self.0.sqs_queue(name)?;
-                self.0.sqs_worker(&queue)?.call_all(|| Purge {}).await?;
+                self.0.sqs_worker(&queue)?.call_all(Purge {}).await?;
                 match queue.is_fifo {
                     true => self.0.commit_sqs(&|image| edited(image, name, &forget)).await?,
                     false => Ok(()),

@@ -26,6 +26,7 @@ mod promises;
 mod queue_groups;
 mod random;
 mod random_deletions;
+mod seals;
 mod selections;
 mod shared_queues;
 mod spans;

@@ -88,6 +88,8 @@ pub enum Bug {
     FullDiskTakesUnfinished,
     /// Acked messages are freed although a consumer group has not read them.
     CommitHoldsNothing,
+    /// A partition takes records between the check of its messages and the deletion of its topic.
+    SealIgnored,
     /// A dead letter without a route is discarded although its queue promises to deliver it at least once.
     UnroutedLetterDiscarded,
     /// A new dead-letter exchange gets the messages that were discarded before it.

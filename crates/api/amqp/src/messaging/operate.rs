@@ -11,7 +11,7 @@ use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
-use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, TopicId, TopicPartition};
 
 use super::Result;
 use super::series::Series;
@@ -158,23 +158,43 @@ impl VirtualHost {
         deleted.await.or_else(|refusal| if refusal.kind == RefusalKind::NotFound { Ok(0) } else { Err(refusal) })
     }
 
-    /// Seals the queue, so that no message is confirmed between the last count and the deletion.
+    /// Lets no message be confirmed between the last count and the deletion.
     async fn delete_if_still_empty(&self, links: &mut Links, queue: &Queue) -> Result<()> {
-        let has_hosts = queue.options.kind != QueueKind::Stream;
-        let can_seal = has_hosts && self.service.is_at(FeatureLevel::SHARED_QUEUES);
+        let deletion = async || self.service.remove_declared_queue(self, queue).await;
+        if queue.options.kind == QueueKind::Stream || !self.service.is_at(FeatureLevel::DELETION_RULE) {
+            return deletion().await;
+        }
+        if call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
+            return Err(Misuse::NotEmpty(queue).into());
+        }
+        if !self.service.is_at(FeatureLevel::SHARED_QUEUES) {
+            return deletion().await;
+        }
+        match queue.topic() {
+            Some(topic) if !queue.is_adopted() => self.delete_with_sealed_topic(queue, topic).await,
+            _ => self.delete_with_sealed_hosts(links, queue).await,
+        }
+    }
+
+    /// The topic is deleted with the queue, so the writers of all protocols have to wait.
+    async fn delete_with_sealed_topic(&self, queue: &Queue, topic: TopicId) -> Result<()> {
+        let seal = self.service.seal_topic(topic, queue.group()).await?;
+        let owes_dead_letters = seal.contents.dead > 0 && queue.options.dead_letter_exchange.is_some();
+        if seal.contents.waiting > 0 || owes_dead_letters || seal.contents.others_have_messages {
+            return Err(Misuse::NotEmpty(queue).into());
+        }
+        seal.delete(self.service.remove_declared_queue(self, queue)).await
+    }
+
+    /// The queue has no topic, or one that outlives it and must go on taking records.
+    async fn delete_with_sealed_hosts(&self, links: &mut Links, queue: &Queue) -> Result<()> {
         let deleted = async {
-            if can_seal {
-                check_empty(queue, &call_all(links, queue, Call::Seal {}).await?.status)?;
-            }
-            let can_ask = has_hosts && self.service.is_at(FeatureLevel::DELETION_RULE);
-            if can_ask && call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
-                return Err(Misuse::NotEmpty(queue).into());
-            }
+            check_empty(queue, &call_all(links, queue, Call::Seal {}).await?.status)?;
             self.service.remove_declared_queue(self, queue).await
         };
         let result = deleted.await;
         // A deletion with an unknown outcome may still take effect, so its seals end by themselves.
-        if can_seal && result.as_ref().is_err_and(|refusal| refusal.kind != RefusalKind::Unavailable) {
+        if result.as_ref().is_err_and(|refusal| refusal.kind != RefusalKind::Unavailable) {
             let _or_they_expire = call_all(links, queue, Call::Unseal {}).await;
         }
         result

@@ -112,8 +112,10 @@ impl<C: LeaderCall> NodeCall for AtLeader<C> {
 /// Fails unless this node leads the partition.
 pub(super) async fn answer<C: LeaderCall>(service: &QueueService, head: &Head, call: &C) -> Result<C::Reply> {
     let mut leader = Leader::find(service, head, C::READS_COPY)?;
-    if leader.declared.is_some() && !leader.reads_copy {
-        leader.declare_group().await?;
+    if let Some(declared) = &leader.declared
+        && !leader.reads_copy
+    {
+        Box::pin(service.declare_group(declared, &leader.queue, leader.replica.partition, |config| config)).await?;
     }
     // All workers of level 11 poll.
     let poller = if leader.is_of_level_11 && C::IS_POLL { Some(false) } else { head.poller };
@@ -155,13 +157,6 @@ impl<'a> Leader<'a> {
             is_of_level_11: head.names.is_none(),
             replica,
             queue,
-        })
-    }
-
-    fn declare_group(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async {
-            let Some(declared) = &self.declared else { return Ok(()) };
-            self.service.declare_group(declared, &self.queue, self.replica.partition, |config| config).await
         })
     }
 }

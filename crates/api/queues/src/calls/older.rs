@@ -42,7 +42,7 @@ pub struct OlderLeader<'a> {
 
 impl OlderLeader<'_> {
     pub(super) fn unreachable(&self) -> ApiError {
-        self.leader.unavailable("cannot be reached from this node")
+        super::send::unreachable(self.leader)
     }
 
     /// Makes a call that level 11 knows.

@@ -34,8 +34,9 @@ impl Worker {
     }
 
     /// Makes a call in every partition, and returns the replies in their order.
-    pub fn call_all<C: LeaderCall>(&self, call: fn() -> C) -> BoxFuture<'_, Result<Vec<C::Reply>>> {
-        let calls = stream::iter(0..self.topic.partition_count()).map(move |partition| self.call(partition, call()));
+    pub fn call_all<C: LeaderCall + Clone>(&self, call: C) -> BoxFuture<'_, Result<Vec<C::Reply>>> {
+        let calls =
+            stream::iter(0..self.topic.partition_count()).map(move |partition| self.call(partition, call.clone()));
         Box::pin(calls.buffered(CALLS_MAX).try_collect())
     }
 
@@ -57,7 +58,7 @@ impl Worker {
         }
     }
 
-    fn is_deleted(&self) -> bool {
+    pub(crate) fn is_deleted(&self) -> bool {
         self.service.router.image().topic_by_id(self.topic.id).is_none()
     }
 
@@ -70,7 +71,7 @@ impl Worker {
             return Ok(reply);
         }
         if !self.service.peers.is_connected(leader.node) {
-            return Err(leader.unavailable("cannot be reached from this node"));
+            return Err(unreachable(leader));
         }
         if !self.service.peers.understands(leader.node, FeatureLevel::FOURTEEN) {
             return call.0.ask_older(OlderLeader { worker: self, leader, head }).await;
@@ -78,4 +79,8 @@ impl Worker {
         let manner = call.0.manner();
         self.service.relay().ask_at(leader.node, head, call, manner.effect(), manner.time_limit()).await
     }
+}
+
+pub(super) fn unreachable(leader: &Leader) -> ApiError {
+    leader.unavailable("cannot be reached from this node")
 }

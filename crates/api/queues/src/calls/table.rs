@@ -7,8 +7,8 @@ use highwater_api_relay::Handlers;
 use super::leader::{AtLeader, Leader, LeaderCall, Manner};
 use super::older::OlderLeader;
 use super::{
-    Abandon, Attend, Count, CountReply, FindAssignees, FindAssigneesReply, Purge, Remove, SetLeases, Settle,
-    SettleReply, Store, StoreReply, Take, TakeReply, Verdicts, Wait, WaitReply,
+    Abandon, Attend, Count, CountReply, FindAssignees, FindAssigneesReply, LiftSeal, Purge, Remove, Seal, SealReply,
+    SetLeases, Settle, SettleReply, Store, StoreReply, Take, TakeReply, Verdicts, Wait, WaitReply,
 };
 
 /// A row is `Call = number -> Reply, method of Leader, method of OlderLeader { further items of LeaderCall }`.
@@ -82,6 +82,12 @@ calls! {
         const MANNER: Manner = Manner::Wait;
     }
     FindAssignees = 12 -> FindAssigneesReply, find_assignees {
+        const MANNER: Manner = Manner::Repeatable;
+    }
+    Seal = 13 -> SealReply, seal {
+        const MANNER: Manner = Manner::Repeatable;
+    }
+    LiftSeal = 14 -> (), lift_seal {
         const MANNER: Manner = Manner::Repeatable;
     }
 }

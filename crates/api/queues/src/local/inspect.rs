@@ -75,6 +75,12 @@ impl LocalQueue {
         partition.holes().records_from(held, unread_from) > 0
     }
 
+    /// Returns whether the partition has another queue group, or may have had a consumer group at the last such look.
+    pub fn has_other_readers(&self) -> bool {
+        let Some(partition) = self.partition() else { return false };
+        partition.has_consumers() || partition.queues().with_image(|image| image.queues().len() > 1)
+    }
+
     pub async fn has_delayed_before(&self, end: Offset) -> Result<bool> {
         self.inspect(move |leases, _, _| leases.has_delayed_before(end)).await
     }

@@ -15,7 +15,7 @@ use super::supervise::NodeFailure;
 use super::{Node, address_book, compaction, contact, disk_watch, journal, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
-use crate::partition::ConsumerQuery;
+use crate::partition::{ConsumerQuery, lift_overdue_seals};
 
 impl Node {
     /// Starts the tasks that have to run before anything is opened that may have to elect a leader.
@@ -75,6 +75,8 @@ impl Node {
         failures.spawn_background(tasks, "compaction", compaction);
         let consumers = self.cluster_description.clone().answer_consumer_queries(queries);
         failures.spawn_background(tasks, "slowest consumers", consumers);
+        let seals = lift_overdue_seals(self.partitions.overdue_seals(), self.router.clone(), controller.clone());
+        failures.spawn_background(tasks, "seals", seals);
         let offload = super::offload::run(
             self.router.clone(),
             self.partitions.tier().cloned(),

@@ -119,6 +119,10 @@ pub(super) struct Partitions {
 }
 
 impl Partitions {
+    pub(super) fn overdue_seals(&self) -> Arc<tokio::sync::Notify> {
+        self.spec.readers.overdue_seals()
+    }
+
     pub(super) fn memory(&self) -> StateMemory {
         self.spec.memory.clone()
     }

@@ -24,6 +24,7 @@ use super::own_entries::OwnEntries;
 use super::producers::ProducerSummary;
 use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
+use super::seals::Seals;
 use super::state::SharedProducers;
 use super::ticket::{self, Acks, AppendTicket};
 use super::topic_readers::TopicReaders;
@@ -57,10 +58,11 @@ pub struct PartitionParts {
     pub(super) carry: SharedCarry,
     pub(super) recount: SharedRecount,
     pub(super) open_since: OpenSince,
+    pub(super) seals: Seals,
     /// True while queue groups keep records that are older than the retention.
     pub(super) is_held_back: AtomicBool,
     pub(super) readers: TopicReaders,
-    /// True if a consumer group had a committed offset when records were last about to be freed.
+    /// True if a consumer group may have had a committed offset when records were last about to be freed.
     pub(super) has_consumers: AtomicBool,
 }
 

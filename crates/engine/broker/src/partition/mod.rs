@@ -34,6 +34,7 @@ pub(crate) mod restored;
 mod retention;
 mod retries;
 pub(crate) mod salvage;
+mod seals;
 mod shift;
 mod space;
 mod start;
@@ -77,6 +78,9 @@ pub(crate) use self::read::Reader;
 pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
 pub use self::records::RecordsError;
 pub use self::remote::RemotePart;
+pub use self::seals::SEAL_TIMEOUT;
+use self::seals::Seals;
+pub(crate) use self::seals::lift_overdue_seals;
 pub(crate) use self::space::{Space, Writes};
 pub use self::start::Start;
 use self::state::{PartitionState, SharedProducers};
@@ -152,7 +156,8 @@ impl Partition {
         let deleted_below = DeletedBelow::default();
         let state = PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits);
         let open_since = OpenSince::new(clock.clone());
-        let state = state.named(&name).timed(open_since.clone()).counted(spec.memory.clone());
+        let seals = Seals::new(clock.clone(), spec.readers.overdue_seals());
+        let state = state.named(&name).timed(open_since.clone()).counted(spec.memory.clone()).sealed_by(seals.clone());
         let (keys, transactions, gaps) = (state.keys(), state.transactions(), state.gaps());
         let catalog = state.catalog();
         let replica = Replica::open(ReplicaSpec {
@@ -167,7 +172,7 @@ impl Partition {
         })
         .await?;
         replica.initialize_at_open(&first_voters).await?;
-        let (stop, space) = (CancellationToken::new(), Space::default());
+        let space = Space::default();
         let reader = Reader {
             replica: replica.clone(),
             log,
@@ -180,19 +185,20 @@ impl Partition {
             cold: cold_reads,
             memory: spec.memory,
             warm: warm::Warm::new(clock.clone()),
-            stop: stop.clone(),
+            stop: CancellationToken::new(),
         };
-        let (writer, queue) = Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone());
+        let (writer, queue) =
+            Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), seals.clone());
         let own_entries = OwnEntries::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
         let activity = Activity::new(clock.clone());
         let queue_task =
             QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions, activity.clone());
-        let queues = QueueHandle::new(asked, queues, replica.clone(), activity);
+        let queues = QueueHandle::new(asked, queues, replica, activity);
         let handle = PartitionHandle(Arc::new(PartitionParts {
             queue,
             reader,
-            clock: clock.clone(),
+            clock,
             queues,
             producers,
             own_entries,
@@ -206,12 +212,19 @@ impl Partition {
             readers: spec.readers,
             has_consumers: AtomicBool::new(false),
             open_since,
+            seals,
         }));
+        Ok(Self::start(handle, writer, queue_task))
+    }
+
+    fn start(handle: PartitionHandle, writer: Writer, queue_task: QueueTask) -> Self {
+        let replica = handle.replica().clone();
+        let clock = handle.clock.clone();
+        let stop = handle.reader.stop.clone();
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, replica.scope().run(writer.run()));
         let queues = spawn_watched(&task_ended, replica.scope().run(queue_task.run(stop.clone().cancelled_owned())));
-
-        Ok(Self { handle, replica, clock, warned_below: AtomicU64::new(0), stop, writer, queues, task_ended })
+        Self { handle, replica, clock, warned_below: AtomicU64::new(0), stop, writer, queues, task_ended }
     }
 
     /// Returns a handle for fronts.

@@ -40,6 +40,7 @@ use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
 use super::open_since::OpenSince;
 use super::producers::{ProducerLimits, Producers, codec};
 use super::remote::SharedCatalog;
+use super::seals::Seals;
 use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
 use crate::planted::{self, Site};
@@ -96,6 +97,7 @@ pub(super) struct PartitionState {
     catalog: SharedCatalog,
     /// `None` where the state is only decoded.
     open_since: Option<OpenSince>,
+    seals: Option<Seals>,
     /// The partition's name in log messages.
     name: String,
     memory: Account,
@@ -119,6 +121,7 @@ impl PartitionState {
             gaps: SharedGaps::default(),
             catalog: SharedCatalog::default(),
             open_since: None,
+            seals: None,
             name: String::new(),
             memory: Account::default(),
             queue_memory: ImageCharges::default(),
@@ -148,6 +151,10 @@ impl PartitionState {
 
     pub(super) fn timed(self, open_since: OpenSince) -> Self {
         Self { open_since: Some(open_since), ..self }
+    }
+
+    pub(super) fn sealed_by(self, seals: Seals) -> Self {
+        Self { seals: Some(seals), ..self }
     }
 
     pub(super) fn counted(self, memory: Account) -> Self {
@@ -307,6 +314,10 @@ impl GroupState for PartitionState {
                 if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
                     self.deleted_below.follow(queues.erased());
                 }
+                if records.iter().any(|record| matches!(record.change, Change::Noted { .. } | Change::Following { .. }))
+                {
+                    self.seals.iter().for_each(|seals| seals.follow(&queues));
+                }
             }
             EntryKind::RecordsDeleted => {
                 let unknown = || fails("unknown format of a deletion entry; upgrade highwater".to_owned());
@@ -364,6 +375,7 @@ impl GroupState for PartitionState {
         self.change_producers(|producers| *producers = table);
         planted::pass(Site::LoadState, &self.name);
         self.deleted_below.follow(queues.erased());
+        self.seals.iter().for_each(|seals| seals.follow(&queues));
         self.count(&queues);
         self.queue_memory = ImageCharges::new(&self.memory, &queues);
         self.memory.set(Part::Keys, keys.bytes());

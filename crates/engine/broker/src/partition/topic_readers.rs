@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use highwater_groups::deletion::{Cause, Reader, waits_for};
 use highwater_metadata::MetadataImage;
 use highwater_types::{FeatureLevel, Offset, OffsetRange, TopicPartition};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::{PartitionHandle, partition_of};
 use crate::coordinator;
@@ -36,6 +36,7 @@ pub(crate) fn can_ask_coordinators(image: &MetadataImage) -> bool {
 pub struct TopicReaders {
     images: watch::Receiver<Arc<MetadataImage>>,
     queries: mpsc::Sender<ConsumerQuery>,
+    overdue_seals: Arc<Notify>,
 }
 
 /// For a partition outside a cluster, which has neither declared queues nor consumer groups.
@@ -49,7 +50,12 @@ impl TopicReaders {
     /// Also returns the queries, which the node has to answer.
     pub(crate) fn new(images: watch::Receiver<Arc<MetadataImage>>) -> (Self, mpsc::Receiver<ConsumerQuery>) {
         let (queries, receiver) = mpsc::channel(QUERIES_MAX);
-        (Self { images, queries }, receiver)
+        (Self { images, queries, overdue_seals: Arc::default() }, receiver)
+    }
+
+    /// Returns what the partitions notify when a seal has lasted too long.
+    pub(crate) fn overdue_seals(&self) -> Arc<Notify> {
+        Arc::clone(&self.overdue_seals)
     }
 
     fn can_ask(&self) -> bool {
@@ -76,17 +82,23 @@ impl PartitionHandle {
         if !waits_for(cause, Reader::ConsumerGroup) || !self.readers.can_ask() || is_planted(Bug::CommitHoldsNothing) {
             return Offset::MAX;
         }
-        let Ok(slowest) = self.readers.ask(partition_of(self.reader.log.key())).await else { return Offset::ZERO };
-        self.has_consumers.store(slowest.is_some(), Ordering::Relaxed);
+        let answer = self.readers.ask(partition_of(self.reader.log.key())).await;
+        self.has_consumers.store(!matches!(answer, Ok(None)), Ordering::Relaxed);
+        let Ok(slowest) = answer else { return Offset::ZERO };
         let Some(SlowestConsumer { offset, .. }) = slowest else { return Offset::MAX };
         // A consumer that has read everything stands before the marker of the last transaction.
         let unread = OffsetRange::new(offset, self.last_stable().max(offset));
         if self.holes().records(unread) == 0 { unread.end } else { offset }
     }
 
+    /// Returns whether the last such call has found a consumer group, or could not rule one out.
+    pub fn has_consumers(&self) -> bool {
+        self.has_consumers.load(Ordering::Relaxed)
+    }
+
     /// Returns the slowest consumer group, if the last such call has found any.
     pub(crate) async fn holding_consumer(&self) -> Option<SlowestConsumer> {
-        if !self.has_consumers.load(Ordering::Relaxed) {
+        if !self.has_consumers() {
             return None;
         }
         self.readers.ask(partition_of(self.reader.log.key())).await.ok()?

@@ -51,6 +51,7 @@ use super::pending::{Answer, Pending, Placed};
 use super::producers::{Place, Producers, SequenceError, Stamped};
 use super::read::Reader;
 use super::retries::Retries;
+use super::seals::{SealState, Seals};
 use super::space::{Space, Writes};
 use super::state::{SharedKeys, SharedProducers};
 use super::ticket::Reply;
@@ -126,6 +127,9 @@ pub(super) struct Writer {
     writes_paused: watch::Receiver<bool>,
     /// The last values of these two.
     observed: (Leadership, bool),
+    seals: Seals,
+    /// The last value of theirs. The writer takes no batches while there is a seal.
+    sealed: SealState,
     election: Election,
     producers: SharedProducers,
     keys: SharedKeys,
@@ -182,6 +186,7 @@ impl Writer {
         producers: SharedProducers,
         keys: SharedKeys,
         space: Space,
+        seals: Seals,
     ) -> (Self, mpsc::Sender<Box<Append>>) {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -190,6 +195,8 @@ impl Writer {
             leadership: reader.replica.leadership(),
             writes_paused: reader.replica.writes_paused(),
             observed: (Leadership::default(), false),
+            seals,
+            sealed: SealState::default(),
             election: Election::default(),
             replica: reader.replica.clone(),
             log: reader.log.clone(),
@@ -226,8 +233,9 @@ impl Writer {
             let (mut taken, (led, is_paused)) = (Vec::new(), self.observed);
             let is_elected =
                 !led.serves_writes && self.election.is_completing(led, self.replica.node(), self.clock.instant());
-            let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused && !is_elected;
-            let waits = self.in_flight.len() > self.given_up || is_elected;
+            let is_sealed = self.keeps_seal(led);
+            let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused && !is_elected && !is_sealed;
+            let waits = self.in_flight.len() > self.given_up || is_elected || is_sealed;
             let has_keys = led.serves_writes && has_room && self.in_flight.is_empty() && self.keys.lock().is_large();
             tokio::select! {
                 biased;
@@ -320,6 +328,10 @@ impl Writer {
         self.led = led;
         if !led.serves_writes {
             return Some(AppendError::NotLeader { leader: led.other_leader() });
+        }
+        // This replica has become the leader since it took the batches, and has inherited a seal.
+        if led != self.observed.0 && self.seals.state.borrow().is_sealed() {
+            return Some(AppendError::NotLeader { leader: None });
         }
         self.guard.is_closed().then_some(AppendError::OutOfTurn)
     }

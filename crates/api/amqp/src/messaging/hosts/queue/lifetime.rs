@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_api_core::Result;
-use highwater_types::Offset;
+use highwater_api_core::{ApiError, Result};
+use highwater_types::{FeatureLevel, Offset, TopicId};
 use tokio::time::Instant;
 
 use super::QueueHost;
@@ -77,7 +77,19 @@ impl QueueHost<'_> {
         }
         // A node that was frozen has not seen the clients of its successor.
         self.store.queue.confirm_leader().await?;
-        Ok(self.service.topology().drop_queue(self.queue.id).await.is_ok())
+        let topology = self.service.topology();
+        let deletion = async { topology.drop_queue(self.queue.id).await.map(drop).map_err(ApiError::from) };
+        let Some(topic) = self.topic_with_other_readers() else { return Ok(deletion.await.is_ok()) };
+        match self.service.seal_topic(topic, self.queue.group()).await {
+            Ok(seal) if !seal.contents.others_have_messages => Ok(seal.delete(deletion).await.is_ok()),
+            _ => Ok(false),
+        }
+    }
+
+    /// Returns the topic that is deleted with the queue, if others would miss a record that arrives meanwhile.
+    fn topic_with_other_readers(&self) -> Option<TopicId> {
+        let is_shared = !self.queue.is_adopted() && self.store.queue.has_other_readers();
+        if is_shared && self.service.is_at(FeatureLevel::SHARED_QUEUES) { self.queue.topic() } else { None }
     }
 
     /// Returns whether the topic would be deleted with the queue, although it has messages for others.

@@ -1,19 +1,17 @@
-//! Keeps publications out of a queue between the check that it is empty and its deletion.
+//! Keeps publications out of a queue between the check that it is empty and its deletion. This is for queues without a topic
+//! of their own; the others seal their partitions.
 //!
 //! Invariant: a publication that is kept back gets no answer. If the queue is deleted, its link finds that out and treats it as
 //! unroutable. Otherwise it is stored, before any later one.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use highwater_api_relay::protocol::LinkId;
+use highwater_broker::partition::SEAL_TIMEOUT;
 use tokio::time::Instant;
 
 use super::QueueHost;
 use crate::messaging::hosts::writer::Incoming;
-
-/// The time after which a seal ends by itself, in case its caller hangs.
-const SEAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Seals {
