@@ -63,8 +63,8 @@ impl StoppedNode {
         let state = rebuild.state.encode();
         if let Some(log) = &rebuild.log {
             rebuild.start.map_or(Ok(()), |(id, _)| log.purge_through(id))?;
-            log.close()?;
             offline::write_checkpoint(log, rebuild.boundary(), state.clone())?;
+            log.close()?;
             self.data.replace_log(group.key)?;
         }
         Ok((rebuild.outcome, state))
