@@ -42,6 +42,10 @@ export const CALLS = {
   removeNode: { method: AdminService.method.removeNode, isReadOnly: false },
   /** Spreads replicas and leaders evenly over the nodes. */
   balance: { method: AdminService.method.balance, isReadOnly: false },
+  /** Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished. */
+  stopBalance: { method: AdminService.method.stopBalance, isReadOnly: false },
+  /** Lets the cluster balance and repair without an operator, or not. */
+  setAutopilot: { method: AdminService.method.setAutopilot, isReadOnly: false },
   /** Makes another replica the leader of a partition. */
   transferLeader: { method: AdminService.method.transferLeader, isReadOnly: false },
   /** Moves the replicas of a partition to the given nodes; the first becomes the leader. */

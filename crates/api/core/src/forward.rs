@@ -220,6 +220,7 @@ impl Search<'_> {
                 Err(error) => error,
             },
         };
+        self.service.router.note_wanted(self.partition);
         self.pauses.wait(error).await?;
         Ok(Target::Local)
     }

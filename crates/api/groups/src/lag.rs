@@ -1,17 +1,21 @@
 //! The lag of consumer groups: in records, and in time by the timestamp of the first unread record.
 
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use highwater_groups::consumer::GroupId;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, OffsetRange, TopicName, TopicPartition};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::GroupService;
 
 /// The time limit for one partition's answer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that a scrape spends on the ages of unread records.
+const AGES_TIMEOUT: Duration = Duration::from_millis(500);
 /// The maximum number of partitions that are queried concurrently.
 const LOOKUPS_MAX: usize = 16;
 /// The most further reads that search for the first unread record.
@@ -124,14 +128,32 @@ impl GroupService {
                 chosen.extend(positions.into_iter().take(left).map(|(at, offset)| (group.clone(), at, offset)));
             }
         }
-        let lookups = chosen.into_iter().map(|(group, at, committed)| self.group_lag(group, at, committed));
-        let lags = stream::iter(lookups).buffered(LOOKUPS_MAX).filter_map(std::future::ready).collect().await;
+        let held = self.cluster_description.held_records(chosen.iter().map(|(_, at, _)| *at).collect()).await;
+        let lag = |(group, at, committed): (GroupId, TopicPartition, Option<Offset>)| {
+            let (range, holes) = held.get(&at)?;
+            let records = holes.records_from(*range, committed.unwrap_or(range.start));
+            let topic = metadata.topic_by_id(at.topic)?.name.clone();
+            Some(GroupLag { group, topic, at, committed, records, ms: (records == 0).then_some(0) })
+        };
+        let mut lags: Vec<GroupLag> = chosen.into_iter().filter_map(lag).collect();
+        self.add_ages(&mut lags).await;
         (count, lags)
     }
 
-    async fn group_lag(&self, group: GroupId, at: TopicPartition, committed: Option<Offset>) -> Option<GroupLag> {
-        let topic = self.router.image().topic_by_id(at.topic)?.name.clone();
-        let Lag { records, ms, .. } = self.lag_of(at, committed).await?;
-        Some(GroupLag { group, topic, at, committed, records, ms })
+    /// Reads the first unread record once for each position, those with the largest lag first, as far as the time allows.
+    async fn add_ages(&self, lags: &mut [GroupLag]) {
+        let behind = lags.iter().filter(|lag| lag.records > 0);
+        let positions: BTreeSet<_> = behind.map(|lag| (Reverse(lag.records), lag.at, lag.committed)).collect();
+        let look_up = async |(_, at, committed): (Reverse<u64>, TopicPartition, Option<Offset>)| {
+            ((at, committed), self.look_up_lag(at, committed).await)
+        };
+        let lookups = stream::iter(positions).map(look_up).buffer_unordered(LOOKUPS_MAX);
+        let found: BTreeMap<_, _> = lookups.take_until(sleep(AGES_TIMEOUT)).collect().await;
+        for lag in lags {
+            if let Some(Some(read)) = found.get(&(lag.at, lag.committed)) {
+                lag.records = read.records;
+                lag.ms = read.ms;
+            }
+        }
     }
 }

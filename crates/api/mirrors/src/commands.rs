@@ -110,7 +110,15 @@ impl MirrorService {
         let now = self.clock.now();
         let policy = self.controller.policy();
         let topic_id = TopicId::from_bytes([0; 16]);
-        let context = Context { now, topic_id, seed: 0, policy, levels: Default::default(), user: None };
+        let context = Context {
+            now,
+            topic_id,
+            seed: 0,
+            policy,
+            levels: Default::default(),
+            disks: Default::default(),
+            user: None,
+        };
         let decision = decide(&self.router.image(), &Command::Mirror { name: name.to_owned(), command }, &context);
         Ok(decision.map_err(|error| refused(&error))?.records)
     }

@@ -1,6 +1,7 @@
 //! Describes topics for operators. Their requests about the cluster and its nodes are in `cluster`.
 
 mod audit_topic;
+mod balance;
 mod cluster;
 mod describe;
 mod open_transactions;

@@ -110,6 +110,7 @@ impl TopologyService {
             seed: 0,
             policy: self.controller.policy(),
             levels: Default::default(),
+            disks: Default::default(),
             user: self.creator(),
         };
         let decision =

@@ -5,6 +5,7 @@
 //! Never: carries out a change itself. The cluster decides and carries it out, also after this command has ended;
 //! `--wait` only watches.
 
+mod balance;
 mod can_stop;
 mod join;
 mod lagging;
@@ -21,7 +22,7 @@ use serde_json::json;
 
 use self::can_stop::CanStopArgs;
 use self::join::JoinArgs;
-use self::report::{Health, Plan, Status};
+use self::report::{Health, Status};
 use self::wait::WaitArgs;
 use crate::args::{ConnectArgs, OnCluster};
 use crate::error::{About as _, CliError};
@@ -83,13 +84,24 @@ pub(crate) enum ClusterVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Spread replicas over racks, and replicas and leaders evenly over the nodes
+    /// Spread replicas over racks, and topics, bytes, load and leaders evenly over the nodes
     Balance {
-        /// Only show the first steps, and change nothing
+        /// Only show the plan, or what is left of it, and change nothing
         #[arg(long)]
         dry_run: bool,
+        /// Stop a balance, also one of the autopilot; moves in progress are finished
+        #[arg(long, conflicts_with = "dry_run")]
+        stop: bool,
         #[command(flatten)]
         wait: WaitArgs,
+    },
+    /// Let the cluster fill new nodes, relieve filling disks and replace lost nodes by itself, or not
+    Autopilot {
+        /// The new state; 'cluster status' shows the current one
+        #[arg(value_parser = ["on", "off"])]
+        state: String,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Make another replica the leader of a partition
     Transfer {
@@ -180,10 +192,9 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
             admin.replace_node(NodeId::new(node), NodeId::new(by)).await?;
             report_removal(admin, NodeId::new(node), wait).await
         }
-        ClusterVerb::Balance { dry_run, wait } => {
-            wait.output.print(&Plan::new(admin.balance(dry_run).await?, dry_run))?;
-            if dry_run { Ok(()) } else { wait.until_done(|| wait::moves(admin)).await }
-        }
+        ClusterVerb::Balance { stop: true, wait, .. } => balance::stop(admin, wait).await,
+        ClusterVerb::Balance { dry_run, wait, .. } => balance::run(admin, dry_run, wait).await,
+        ClusterVerb::Autopilot { state, output } => balance::set_autopilot(admin, &state, output).await,
         ClusterVerb::Transfer { topic, partition, to, wait } => {
             let topic = topic.resolve(admin).await?;
             let (partition, to) = (PartitionId::new(partition), NodeId::new(to));

@@ -73,10 +73,10 @@ mod wire;
 mod worker;
 
 pub use admin::{
-    AccessKey, AccessKeyCredentials, Admin, Cluster, ClusterHealth, ConfigValue, DeadFilter, DeadMessage, DeadPage,
-    DeadPages, DeadPass, Death, DeathCause, Gap, GroupDescription, GroupGeneration, GroupListing, GroupMember,
-    GroupOffset, GroupState, LocateBy, LocatedMessage, MessageState, MessageStatus, MovedDead, NewTopic, Node,
-    NodeState, NodeUsage, Notice, OnExpiry, Partition, PartitionOffset, PausedBy, PeekQueue, PeekedMessage,
+    AccessKey, AccessKeyCredentials, Admin, BalancePlan, Cluster, ClusterHealth, ConfigValue, DeadFilter, DeadMessage,
+    DeadPage, DeadPages, DeadPass, Death, DeathCause, Gap, GroupDescription, GroupGeneration, GroupListing,
+    GroupMember, GroupOffset, GroupState, LocateBy, LocatedMessage, MessageState, MessageStatus, MovedDead, NewTopic,
+    Node, NodeState, NodeUsage, Notice, OnExpiry, Partition, PartitionOffset, PausedBy, PeekQueue, PeekedMessage,
     PermissionPattern, PlannedMove, Problem, QueueAttempt, QueueBackoff, QueueBreaker, QueueDescription, QueueListing,
     QueueOrder, QueuePartition, QueuePause, QueueSettings, QueueStart, Quota, RefusedOffset, RemotePart, ReplicaRole,
     ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token, Topic, TopicChange, TopicDescription,

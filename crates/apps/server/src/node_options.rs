@@ -53,6 +53,8 @@ pub(crate) fn node_options(
             partitions_default: config.topic.default_partitions,
             replicas_default: config.topic.default_replicas,
             replicas_per_node_max: config.limits.replicas,
+            balance_after: config.cluster.balance_after,
+            repair_after: config.cluster.repair_after,
             tiers_new_topics: config.topic.default_remote_storage,
             ..Policy::default()
         },

@@ -22,7 +22,7 @@ pub struct Introduction {
 pub struct ControlRequest {
     #[prost(
         oneof = "control_request::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16, 17"
     )]
     pub kind: ::core::option::Option<control_request::Kind>,
 }
@@ -57,13 +57,15 @@ pub mod control_request {
         DiskReport(super::DiskReport),
         #[prost(message, tag = "16")]
         RecordDeliveries(super::RecordDeliveries),
+        #[prost(message, tag = "17")]
+        LeaderReport(super::LeaderReport),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ControlResponse {
     #[prost(
         oneof = "control_response::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16, 17"
     )]
     pub kind: ::core::option::Option<control_response::Kind>,
 }
@@ -99,6 +101,8 @@ pub mod control_response {
         DiskReportTaken(super::DiskReportTaken),
         #[prost(message, tag = "16")]
         DeliveriesRecorded(super::DeliveriesRecorded),
+        #[prost(message, tag = "17")]
+        LeaderReportTaken(super::LeaderReportTaken),
     }
 }
 /// The error of a failed request.
@@ -380,6 +384,11 @@ pub struct NodeHeartbeat {
     /// The time of the machine's clock, in milliseconds since 1970; 0 if not reported.
     #[prost(int64, tag = "10")]
     pub clock_ms: i64,
+    /// The size of its logs, and the free space below which it refuses records; absent from older nodes.
+    #[prost(uint64, optional, tag = "12")]
+    pub stored_bytes: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "13")]
+    pub floor_bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeHeartbeatTaken {
@@ -834,3 +843,14 @@ pub struct DiskReport {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskReportTaken {}
+/// A node that has begun to lead partitions tells the nodes that have no replica of them (feature level 26).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaderReport {
+    /// Log keys, 20 bytes each, and the term of each.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub terms: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaderReportTaken {}

@@ -1919,6 +1919,9 @@ pub struct DescribeClusterResponse {
     /// features that need a higher level are refused until then.
     #[prost(uint32, optional, tag = "5")]
     pub feature_level: ::core::option::Option<u32>,
+    /// Whether the cluster balances and repairs without an operator.
+    #[prost(bool, tag = "6")]
+    pub has_autopilot: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
@@ -1961,6 +1964,9 @@ pub struct Node {
     /// The highest feature level that the node supports; absent if it did not answer.
     #[prost(uint32, optional, tag = "14")]
     pub feature_level: ::core::option::Option<u32>,
+    /// Whether it has been fenced for so long that the autopilot rebuilds its replicas on other nodes.
+    #[prost(bool, tag = "15")]
+    pub is_lost: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterHealthRequest {
@@ -2033,9 +2039,29 @@ pub struct BalanceRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BalanceResponse {
+    /// The next steps.
     #[prost(message, repeated, tag = "1")]
     pub moves: ::prost::alloc::vec::Vec<PlannedMove>,
+    /// Whether a balance was in progress before this request; absent from older servers.
+    #[prost(bool, optional, tag = "2")]
+    pub is_running: ::core::option::Option<bool>,
+    /// An estimate of the partitions that have yet to move, including those in progress, and of the bytes to copy.
+    #[prost(uint64, tag = "3")]
+    pub moves_left: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes_left: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopBalanceRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopBalanceResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAutopilotRequest {
+    #[prost(bool, tag = "1")]
+    pub is_on: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAutopilotResponse {}
 /// A step of the plan.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PlannedMove {
@@ -2048,6 +2074,12 @@ pub struct PlannedMove {
     /// If these are the same nodes in another order, only the preferred leader changes.
     #[prost(uint64, repeated, tag = "4")]
     pub to: ::prost::alloc::vec::Vec<u64>,
+    /// The bytes that have to be copied.
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+    /// Why the step is taken, as a text for people.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
@@ -3116,6 +3148,56 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "Balance"));
             self.inner.unary(req, path, codec).await
         }
+        /// Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished.
+        pub async fn stop_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StopBalanceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StopBalanceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/StopBalance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "StopBalance"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets the cluster balance and repair without an operator, or not.
+        pub async fn set_autopilot(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetAutopilotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetAutopilotResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/SetAutopilot",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "SetAutopilot"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes another replica the leader of a partition.
         pub async fn transfer_leader(
             &mut self,
@@ -3976,6 +4058,22 @@ pub mod admin_service_server {
             &self,
             request: tonic::Request<super::BalanceRequest>,
         ) -> std::result::Result<tonic::Response<super::BalanceResponse>, tonic::Status>;
+        /// Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished.
+        async fn stop_balance(
+            &self,
+            request: tonic::Request<super::StopBalanceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StopBalanceResponse>,
+            tonic::Status,
+        >;
+        /// Lets the cluster balance and repair without an operator, or not.
+        async fn set_autopilot(
+            &self,
+            request: tonic::Request<super::SetAutopilotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetAutopilotResponse>,
+            tonic::Status,
+        >;
         /// Makes another replica the leader of a partition.
         async fn transfer_leader(
             &self,
@@ -4901,6 +4999,96 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/StopBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct StopBalanceSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::StopBalanceRequest>
+                    for StopBalanceSvc<T> {
+                        type Response = super::StopBalanceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StopBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::stop_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StopBalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/SetAutopilot" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetAutopilotSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::SetAutopilotRequest>
+                    for SetAutopilotSvc<T> {
+                        type Response = super::SetAutopilotResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetAutopilotRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::set_autopilot(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetAutopilotSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

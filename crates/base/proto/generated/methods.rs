@@ -18,6 +18,8 @@ pub const SET_NODE_STATE: Method<v1::SetNodeStateRequest, v1::SetNodeStateRespon
 pub const REPLACE_NODE: Method<v1::ReplaceNodeRequest, v1::ReplaceNodeResponse> = Method::new("/highwater.v1.AdminService/ReplaceNode");
 pub const REMOVE_NODE: Method<v1::RemoveNodeRequest, v1::RemoveNodeResponse> = Method::new("/highwater.v1.AdminService/RemoveNode");
 pub const BALANCE: Method<v1::BalanceRequest, v1::BalanceResponse> = Method::new("/highwater.v1.AdminService/Balance");
+pub const STOP_BALANCE: Method<v1::StopBalanceRequest, v1::StopBalanceResponse> = Method::new("/highwater.v1.AdminService/StopBalance");
+pub const SET_AUTOPILOT: Method<v1::SetAutopilotRequest, v1::SetAutopilotResponse> = Method::new("/highwater.v1.AdminService/SetAutopilot");
 pub const TRANSFER_LEADER: Method<v1::TransferLeaderRequest, v1::TransferLeaderResponse> = Method::new("/highwater.v1.AdminService/TransferLeader");
 pub const MOVE_REPLICAS: Method<v1::MoveReplicasRequest, v1::MoveReplicasResponse> = Method::new("/highwater.v1.AdminService/MoveReplicas");
 pub const CANCEL_MOVE: Method<v1::CancelMoveRequest, v1::CancelMoveResponse> = Method::new("/highwater.v1.AdminService/CancelMove");

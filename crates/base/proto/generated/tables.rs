@@ -18,6 +18,8 @@ macro_rules! with_simple_calls {
     "/highwater.v1.AdminService/ReplaceNode" replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse = replace_node, "Moves all replicas of one node to another, then removes the first from the cluster.";
     "/highwater.v1.AdminService/RemoveNode" remove_node(RemoveNodeRequest) -> RemoveNodeResponse = remove_node, "Removes a node that holds no replicas. Its ID is never reused.";
     "/highwater.v1.AdminService/Balance" balance(BalanceRequest) -> BalanceResponse = balance, "Spreads replicas and leaders evenly over the nodes.";
+    "/highwater.v1.AdminService/StopBalance" stop_balance(StopBalanceRequest) -> StopBalanceResponse = stop_balance, "Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished.";
+    "/highwater.v1.AdminService/SetAutopilot" set_autopilot(SetAutopilotRequest) -> SetAutopilotResponse = set_autopilot, "Lets the cluster balance and repair without an operator, or not.";
     "/highwater.v1.AdminService/TransferLeader" transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse = transfer_leader, "Makes another replica the leader of a partition.";
     "/highwater.v1.AdminService/MoveReplicas" move_replicas(MoveReplicasRequest) -> MoveReplicasResponse = move_replicas, "Moves the replicas of a partition to the given nodes; the first becomes the leader.";
     "/highwater.v1.AdminService/CancelMove" cancel_move(CancelMoveRequest) -> CancelMoveResponse = cancel_move, "Cancels the move of a partition, which returns to the nodes that it had.";
@@ -128,6 +130,8 @@ macro_rules! with_usual_operations {
     AdminService replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse = replace_node, "Moves all replicas of one node to another, then removes the first from the cluster.";
     AdminService remove_node(RemoveNodeRequest) -> RemoveNodeResponse = remove_node, "Removes a node that holds no replicas. Its ID is never reused.";
     AdminService balance(BalanceRequest) -> BalanceResponse = balance, "Spreads replicas and leaders evenly over the nodes.";
+    AdminService stop_balance(StopBalanceRequest) -> StopBalanceResponse = stop_balance, "Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished.";
+    AdminService set_autopilot(SetAutopilotRequest) -> SetAutopilotResponse = set_autopilot, "Lets the cluster balance and repair without an operator, or not.";
     AdminService transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse = transfer_leader, "Makes another replica the leader of a partition.";
     AdminService move_replicas(MoveReplicasRequest) -> MoveReplicasResponse = move_replicas, "Moves the replicas of a partition to the given nodes; the first becomes the leader.";
     AdminService cancel_move(CancelMoveRequest) -> CancelMoveResponse = cancel_move, "Cancels the move of a partition, which returns to the nodes that it had.";

@@ -94,7 +94,10 @@ impl FeatureLevel {
     pub const READABLE_VALUES: Self = Self::new(24);
     /// Named queues on any topic, with several partitions, and for the workers of both AMQP and SQS.
     pub const SHARED_QUEUES: Self = Self::new(25);
+    /// The autopilot, the limit of replicas of each node, and topics that get more replicas when the cluster grows. Idle
+    /// Raft groups sleep, and new leaders are announced.
+    pub const AUTOPILOT: Self = Self::new(26);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SHARED_QUEUES;
+    pub const NEWEST: Self = Self::AUTOPILOT;
 }

@@ -10,9 +10,11 @@
 mod consumers;
 mod counts;
 mod departure;
+mod leaders;
 mod queues;
 mod replicas;
 mod stopped;
+mod survey;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,8 +48,10 @@ use highwater_net::Tls;
 
 pub use consumers::OtherReaders;
 pub use counts::PartitionCounts;
+pub use leaders::Leaders;
 pub use queues::WatchedQueue;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
+pub use survey::{Surveyed, is_upgrading, survey_of};
 pub use wire::open_transactions;
 
 /// The age in milliseconds from which health reports an open transaction, and the queues that wait for it.
@@ -76,6 +80,8 @@ pub struct ClusterDescription {
     audit_failure: Arc<Mutex<Option<String>>>,
     problems: watch::Sender<Vec<ReportedProblem>>,
     memory_queues: MemoryQueues,
+    baseline: survey::SharedBaseline,
+    remote_leaders: leaders::RemoteLeaders,
     /// Has one permit, so that a disk that hangs holds only one thread.
     disk_turn: Arc<Semaphore>,
 }
@@ -143,6 +149,8 @@ impl ClusterDescription {
             audit_failure,
             problems,
             memory_queues,
+            baseline: Arc::default(),
+            remote_leaders: leaders::RemoteLeaders::default(),
             disk_turn,
         }
     }
@@ -183,7 +191,7 @@ impl ClusterDescription {
             data_floor_bytes: Some(gate.floor_bytes()),
             is_disk_full: gate.check().is_err(),
             full_topics: gate.full_topics().iter().copied().collect(),
-            leaders: self.local.counts().1,
+            leaders: self.local.counts().leaders,
             usage: Usage::read()?,
             uptime_seconds: self.uptime().as_secs_f64(),
             process: usage::process_name(&self.clock).to_owned(),

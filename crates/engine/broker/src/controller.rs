@@ -23,6 +23,7 @@ mod failure_detector;
 mod forward;
 pub mod health;
 mod heartbeats;
+mod planner;
 mod producer_ids;
 mod reconciler;
 mod service;
@@ -40,6 +41,7 @@ use highwater_types::{ProducerEpoch, ProducerId, TopicName, UserName};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::Clock;
+use crate::cluster_description::ClusterDescription;
 use crate::peer::Peers;
 use crate::raft::Replica;
 use crate::shortage::Shortage;
@@ -139,8 +141,8 @@ impl ControllerHandle {
     }
 
     /// Carries out what the image requires while this node leads the metadata group. Runs until `stop`.
-    pub(crate) async fn reconcile(self, stop: impl Future<Output = ()>) {
-        reconciler::run(&self, stop).await;
+    pub(crate) async fn reconcile(self, description: ClusterDescription, stop: impl Future<Output = ()>) {
+        reconciler::run(&self, description, stop).await;
     }
 
     /// Returns a watch of the image that every change wakes, which may be thousands in a second.

@@ -242,7 +242,14 @@ impl Router {
 
     /// Returns the leader of a partition or a coordinator, if it has a replica here that knows one.
     pub fn known_leader(&self, id: TopicPartition) -> Option<NodeId> {
-        self.opened(id)?.replica().leadership().borrow().leader
+        let open = self.opened(id)?;
+        open.replica().note_wanted();
+        open.replica().current_leadership().leader
+    }
+
+    /// Notes that a request has not found the leader of a partition, so that its election goes first.
+    pub fn note_wanted(&self, id: TopicPartition) {
+        self.opened(id).inspect(|open| open.replica().note_wanted());
     }
 
     /// Returns the handle of a partition by its id, if it runs on this node.

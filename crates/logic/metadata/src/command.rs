@@ -1,26 +1,25 @@
 //! Commands to the controller, their answers, and the encoding in which nodes send both to the controller. The reasons
 //! for a refusal are in `error`.
 
+mod context;
 mod error;
 mod topics;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Queue, Request};
-use highwater_types::shares::MemoryState;
 use highwater_types::wire::{self, Field, Fields, Raw, Value, put};
 use highwater_types::{
-    AccessRule, ClusterId, FeatureLevel, NodeId, NodeUuid, ProducerId, QuotaEntity, Timestamp, TopicId, TopicName,
-    TopicPartition, UserName, codes, message, oneof,
+    AccessRule, ClusterId, FeatureLevel, NodeId, NodeUuid, ProducerId, QuotaEntity, TopicId, TopicName, TopicPartition,
+    codes, message, oneof,
 };
 
 use crate::access_key::AccessKey;
 use crate::group_config::GroupConfigChange;
 use crate::mirror::MirrorCommand;
-use crate::node::{NodeRegistration, NodeState};
+use crate::node::{NodeRegistration, NodeState, Standing};
 use crate::quota::QuotaChange;
 use crate::record::{DecodeError, MetadataRecord};
 use crate::sqs::SqsCommand;
@@ -29,6 +28,7 @@ use crate::topic::Topic;
 use crate::user::User;
 use crate::webhook::Webhook;
 
+pub use context::{Context, Policy};
 pub use error::CommandError;
 pub use topics::{AlterTopic, CreateTopic, OnNodes};
 
@@ -128,6 +128,19 @@ pub enum Command {
     SetBalancing {
         /// `true` to start, `false` to stop.
         is_on: bool,
+    },
+    /// Lets the cluster balance and repair without an operator, or not. Needs feature level 26, as do the next two.
+    SetAutopilot {
+        is_on: bool,
+    },
+    /// Notes that a fenced node is lost, or that a new one has its share.
+    SetStanding {
+        node: NodeId,
+        standing: Standing,
+    },
+    /// Gives a topic as many of the replicas that it wants as there are ready nodes.
+    GrowReplicas {
+        topic: TopicId,
     },
     /// Raises the cluster's feature level to the highest that every node is known to support.
     RaiseFeatureLevel,
@@ -276,6 +289,9 @@ oneof! {
         NoteBucket(found) = 65,
         DeleteTopicWithId { topic = 1 } = 70,
         Mirror { name = 1, command = 2 } = 75,
+        SetAutopilot { is_on = 1 } = 80,
+        SetStanding { node = 1, standing = 2 } = 81,
+        GrowReplicas { topic = 1 } = 82,
     }
 }
 
@@ -324,55 +340,6 @@ pub struct JoinNode {
 }
 
 message! { JoinNode { uuid = 1, address = 2, peer_address = 3, rack = 4, feature_level = 5 } }
-
-/// The input of a decision besides the image and the command: time, randomness, the node's configuration, and the
-/// feature levels of the nodes.
-#[derive(Clone, Debug)]
-pub struct Context {
-    /// The current time.
-    pub now: Timestamp,
-    /// The id for a topic that the command creates; never used before.
-    pub topic_id: TopicId,
-    /// The random seed of placement.
-    pub seed: u64,
-    /// The configured policy.
-    pub policy: Policy,
-    /// The highest feature level that each answering node supports. Empty when they are unknown: only the controller
-    /// collects them.
-    pub levels: BTreeMap<NodeId, FeatureLevel>,
-    /// The user who has sent the command. Without one, no share limits it.
-    pub user: Option<UserName>,
-}
-
-/// The configuration of decisions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Policy {
-    /// The number of partitions of a topic that does not specify it.
-    pub partitions_default: u32,
-    /// The number of replicas of a topic that does not specify it, if the cluster has as many nodes.
-    pub replicas_default: u32,
-    /// The most replicas of one node.
-    pub replicas_per_node_max: usize,
-    /// Whether the node has a bucket.
-    pub has_bucket: bool,
-    /// Whether a new topic uses tiered storage unless it says otherwise.
-    pub tiers_new_topics: bool,
-    /// Whether the nodes have memory for more replicas and definitions.
-    pub memory: MemoryState,
-}
-
-impl Default for Policy {
-    fn default() -> Self {
-        Self {
-            partitions_default: 1,
-            replicas_default: 3,
-            replicas_per_node_max: 2_000,
-            has_bucket: false,
-            tiers_new_topics: false,
-            memory: MemoryState::Enough,
-        }
-    }
-}
 
 /// The result of a command. The records must be committed before the reply is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 mod access;
 mod access_keys;
 mod accounts;
+mod autopilot;
 mod groups;
 mod levels;
 mod manual;
@@ -27,7 +28,7 @@ mod topology;
 mod users;
 mod webhooks;
 
-use highwater_types::{FeatureLevel, ProducerId};
+use highwater_types::ProducerId;
 
 pub(crate) use self::access::invalid as invalid_rule;
 pub use self::nodes::removal;
@@ -56,12 +57,7 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
 fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Result<Decision, CommandError> {
     match command {
         Command::FormCluster { cluster, nodes, feature_level } => {
-            let mut records = vec![MetadataRecord::ClusterFormed { cluster: *cluster }];
-            if *feature_level > FeatureLevel::ZERO {
-                records.push(MetadataRecord::FeatureLevelRaised { level: *feature_level });
-            }
-            records.extend(nodes.iter().map(|node| MetadataRecord::NodeRegistered(node.at_level(*feature_level))));
-            restore::form(image, records, context)
+            restore::form(image, nodes::formation(*cluster, nodes, *feature_level), context)
         }
         Command::RegisterNode(node) => nodes::register(image, node),
         Command::JoinNode(command) => nodes::join(image, command),
@@ -86,8 +82,10 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::CancelMove { partition } => moves::cancel(image, *partition),
         Command::FinishMove { partition, generation } => moves::finish(image, *partition, *generation),
         Command::PreferLeader { partition, node } => moves::prefer(image, *partition, *node),
-        Command::SetBalancing { is_on } if image.is_balancing() == *is_on => unchanged(),
-        Command::SetBalancing { is_on } => done(vec![MetadataRecord::BalancingSet { is_on: *is_on }]),
+        Command::SetBalancing { is_on } => autopilot::set_balancing(image, *is_on),
+        Command::SetAutopilot { is_on } => autopilot::set(image, *is_on, context),
+        Command::SetStanding { node, standing } => autopilot::set_standing(image, *node, *standing),
+        Command::GrowReplicas { topic } => topics::grow_replicas(image, *topic),
         Command::RaiseFeatureLevel => levels::raise(image, context),
         Command::SetUser { user, mode, node_secret } => users::set(image, user, *mode, node_secret, context),
         Command::EnsureNodeSecret { secret } => users::ensure_node_secret(image, secret, context),

@@ -62,6 +62,7 @@ pub struct MetadataImage {
     creations: Creations,
     producer_id_next: ProducerId,
     is_balancing: bool,
+    has_autopilot: bool,
     feature_level: FeatureLevel,
     users: Arc<BTreeMap<String, Arc<User>>>,
     /// Follows from the users. Every new connection asks for it.
@@ -137,6 +138,16 @@ impl MetadataImage {
     /// Returns whether replicas and leaders are being balanced over the nodes.
     pub fn is_balancing(&self) -> bool {
         self.is_balancing
+    }
+
+    /// Returns whether the cluster balances and repairs without an operator.
+    pub fn has_autopilot(&self) -> bool {
+        self.has_autopilot
+    }
+
+    /// Returns the number of replicas that a node holds or is to hold.
+    pub fn replica_count(&self, node: NodeId) -> usize {
+        self.holdings.of(node).replicas
     }
 
     /// Returns the feature level that every node supports. Data that needs a higher level must not be written.
@@ -327,6 +338,9 @@ impl MetadataImage {
             MetadataRecord::TopicReplicasSet { topic, replicas } => {
                 self.change(*topic, |topic| topic.set_replicas(*replicas));
             }
+            MetadataRecord::TopicReplicasGrown { topic, replicas: n } => self.change(*topic, |it| it.grow_replicas(*n)),
+            MetadataRecord::AutopilotSet { is_on } => self.has_autopilot = *is_on,
+            MetadataRecord::NodeStandingSet { node, standing } => self.change_node(*node, |it| it.standing = *standing),
             MetadataRecord::BalancingSet { is_on } => self.is_balancing = *is_on,
             MetadataRecord::FeatureLevelRaised { level } => self.feature_level = self.feature_level.max(*level),
             MetadataRecord::UserSet(user) => self.set_user(user),

@@ -51,7 +51,7 @@ pub use decide::decide;
 pub use group_config::{GroupConfig, GroupConfigChange, ShareReset};
 pub use image::MetadataImage;
 pub use nearest::nearest;
-pub use node::{Member, NodeRegistration, NodeState};
+pub use node::{Member, NodeRegistration, NodeState, Standing};
 pub use permission::{AccountCommand, Permission, Scope};
 pub use placement::PlacementError;
 pub use plan::{Leading, PlanLimits, better_leader, metadata_voters, next_steps};

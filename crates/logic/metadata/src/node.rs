@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use highwater_types::{FeatureLevel, NodeId, NodeUuid, codes, message, names};
 
+use crate::command::Policy;
+
 /// The longest address of a node, in bytes.
 const ADDRESS_BYTES_MAX: usize = 300;
 
@@ -35,12 +37,14 @@ pub struct NodeRegistration {
     pub kafka_listeners: BTreeMap<String, String>,
     /// The addresses for clients of named gRPC listeners: `HOST:PORT` by the name of the listener.
     pub grpc_listeners: BTreeMap<String, String>,
+    /// The most replicas that it takes. From feature level 26 on.
+    pub replicas_max: Option<usize>,
 }
 
 message! {
     NodeRegistration {
         node = 1, uuid = 2, address = 3, peer_address = 4, rack = 5, kafka_address = 6, kafka_listeners = 7,
-        grpc_listeners = 8,
+        grpc_listeners = 8, replicas_max = 9,
     }
 }
 
@@ -61,6 +65,21 @@ codes! { NodeState { Active = 0, Draining = 1, Decommissioning = 2 } }
 
 names! { NodeState { Active = "active", Draining = "draining", Decommissioning = "decommissioning" } }
 
+/// What the autopilot has to do for a node. From feature level 26 on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Standing {
+    #[default]
+    Settled,
+    /// It has joined, or has returned after it was lost, and has not got its share of the replicas yet.
+    New,
+    /// It has been fenced for so long that its replicas and its vote are rebuilt on other nodes.
+    Lost,
+}
+
+codes! { Standing { Settled = 0, New = 1, Lost = 2 } }
+
+names! { Standing { Settled = "settled", New = "new", Lost = "lost" } }
+
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
@@ -71,6 +90,7 @@ pub struct Member {
     pub is_fenced: bool,
     /// The node that gets its replicas while it is decommissioned, if one replaces it.
     pub successor: Option<NodeId>,
+    pub standing: Standing,
 }
 
 impl NodeRegistration {
@@ -85,6 +105,7 @@ impl NodeRegistration {
             kafka_address: String::new(),
             kafka_listeners: BTreeMap::new(),
             grpc_listeners: BTreeMap::new(),
+            replicas_max: None,
         }
     }
 
@@ -100,6 +121,9 @@ impl NodeRegistration {
         let mut registration = self.clone();
         if level < FeatureLevel::TWO {
             registration.grpc_listeners.clear();
+        }
+        if level < FeatureLevel::AUTOPILOT {
+            registration.replicas_max = None;
         }
         registration
     }
@@ -129,11 +153,16 @@ impl NodeRegistration {
 impl Member {
     /// Creates a node that was just registered.
     pub const fn new(registration: NodeRegistration) -> Self {
-        Self { registration, state: NodeState::Active, is_fenced: false, successor: None }
+        Self { registration, state: NodeState::Active, is_fenced: false, successor: None, standing: Standing::Settled }
     }
 
     pub const fn node(&self) -> NodeId {
         self.registration.node
+    }
+
+    /// Returns the most replicas that it takes. A node that has not registered its limit gets that of the controller.
+    pub fn replicas_max(&self, policy: &Policy) -> usize {
+        self.registration.replicas_max.unwrap_or(policy.replicas_per_node_max)
     }
 
     /// Returns whether it may get replicas and leaders: it is active and not fenced.

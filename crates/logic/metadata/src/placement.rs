@@ -9,7 +9,9 @@
 //! - no node exceeds its cap;
 //! - the replicas of a partition have the best spread over racks (`racks`) that the nodes allow which answer and have
 //!   room;
-//! - a node that is being drained gets a replica only when the other nodes are too few, or in too few racks;
+//! - a node that is being drained, or whose disk is filling, gets a replica only when the other nodes are too few, or in too
+//!   few racks;
+//! - a node with a full disk gets a replica only when the other nodes that answer are too few;
 //! - a node that does not answer gets a replica only when the other nodes are too few, and a majority of a partition's
 //!   replicas is always on nodes that answer, so that it can elect a leader.
 
@@ -18,8 +20,10 @@ use std::collections::BTreeMap;
 use highwater_types::NodeId;
 
 use crate::assignment::Assignment;
+use crate::command::Context;
 use crate::image::Holdings;
 use crate::node::{Member, NodeState};
+use crate::plan::DiskState;
 use crate::racks::rack_mates;
 
 /// A node that may get replicas.
@@ -32,16 +36,21 @@ pub struct Place {
     pub is_alive: bool,
     /// `true` if it is active and answers.
     pub is_ready: bool,
+    /// The most replicas of all topics that it takes.
+    pub replicas_max: usize,
+    pub disk: DiskState,
 }
 
 impl Place {
     /// Returns a node as a place for replicas; `None` when it is leaving the cluster.
-    pub fn of(member: &Member) -> Option<Self> {
+    pub fn of(member: &Member, context: &Context) -> Option<Self> {
         (member.state != NodeState::Decommissioning).then(|| Self {
             node: member.node(),
             rack: member.registration.rack.clone(),
             is_alive: !member.is_fenced,
             is_ready: member.is_ready(),
+            replicas_max: member.replicas_max(&context.policy),
+            disk: context.disks.get(&member.node()).copied().unwrap_or_default(),
         })
     }
 }
@@ -61,13 +70,14 @@ struct Load {
 }
 
 impl Load {
-    /// Returns the rank of the node in the selection: ready nodes first, then other nodes that answer.
-    const fn rank(&self) -> u8 {
-        match (self.place.is_ready, self.place.is_alive) {
-            (true, _) => 0,
-            (false, true) => 1,
-            (false, false) => 2,
-        }
+    /// Returns the rank of the node in the selection, the best first.
+    fn rank(&self) -> impl Ord + use<> {
+        (self.obstacle(), !self.place.is_ready, self.place.disk)
+    }
+
+    /// Returns what keeps the node from storing records. That is worse than a poor spread over racks.
+    fn obstacle(&self) -> (bool, bool) {
+        (!self.place.is_alive, self.place.disk == DiskState::Full)
     }
 }
 
@@ -75,7 +85,6 @@ impl Load {
 #[derive(Debug)]
 pub struct Placement {
     nodes: BTreeMap<NodeId, Load>,
-    replicas_per_node_max: usize,
     seed: u64,
 }
 
@@ -118,10 +127,10 @@ pub enum PlacementError {
 }
 
 impl Placement {
-    /// Creates a placement over these nodes. Each takes up to `replicas_per_node_max` replicas of all topics together.
-    pub fn new(places: impl IntoIterator<Item = Place>, replicas_per_node_max: usize, seed: u64) -> Self {
+    /// Creates a placement over these nodes.
+    pub fn new(places: impl IntoIterator<Item = Place>, seed: u64) -> Self {
         let load = |place: Place| (place.node, Load { place, ..Load::default() });
-        Self { nodes: places.into_iter().map(load).collect(), replicas_per_node_max, seed }
+        Self { nodes: places.into_iter().map(load).collect(), seed }
     }
 
     /// Counts all partitions of other topics at once.
@@ -164,7 +173,7 @@ impl Placement {
         let mut placed = Vec::new();
         for partition in 0..partitions {
             let Some(assignment) = self.choose(u64::from(partition), width) else {
-                let per_node_max = self.replicas_per_node_max;
+                let per_node_max = self.nodes.values().map(|load| load.place.replicas_max).max().unwrap_or(0);
                 return Err(PlacementError::NodesFull { partitions, placed: partition, per_node_max });
             };
             self.count(&assignment, true);
@@ -181,7 +190,7 @@ impl Placement {
         let mut free: Vec<(NodeId, &Load)> = self
             .nodes
             .iter()
-            .filter(|(_, load)| load.replicas < self.replicas_per_node_max)
+            .filter(|(_, load)| load.replicas < load.place.replicas_max)
             .map(|(node, load)| (*node, load))
             .collect();
         let (first, load) = free.iter().copied().min_by_key(|(node, load)| {
@@ -194,7 +203,7 @@ impl Placement {
             free.retain(|(node, _)| !replicas.contains(node));
             let mates = |load: &Load| rack_mates(&load.place.rack, racks.iter().copied());
             let (next, load) = free.iter().copied().min_by_key(|(node, load)| {
-                (!load.place.is_alive, mates(load), load.rank(), load.topic_replicas, load.replicas, chance(*node))
+                (load.obstacle(), mates(load), load.rank(), load.topic_replicas, load.replicas, chance(*node))
             })?;
             replicas.push(next);
             racks.push(&load.place.rack);
@@ -221,7 +230,7 @@ mod tests {
     use super::*;
 
     fn place(node: NodeId) -> Place {
-        Place { node, rack: String::new(), is_alive: true, is_ready: true }
+        Place { node, rack: String::new(), is_alive: true, is_ready: true, replicas_max: 1_000, disk: DiskState::Roomy }
     }
 
     fn places(count: u64) -> impl Iterator<Item = Place> {
@@ -256,8 +265,8 @@ mod tests {
         fn leaders_and_replicas_are_spread(
             (count, width) in cluster(), partitions in 1_u32..80, grown in 0_u32..40, seed: u64,
         ) {
-            let mut placed = Placement::new(places(count), 10_000, seed).place(partitions, width).unwrap();
-            let mut more = Placement::new(places(count), 10_000, seed ^ 1);
+            let mut placed = Placement::new(places(count), seed).place(partitions, width).unwrap();
+            let mut more = Placement::new(places(count), seed ^ 1);
             placed.iter().for_each(|assignment| more.count(assignment, true));
             placed.extend(more.place(grown, width).unwrap());
             for assignment in &placed {
@@ -272,7 +281,7 @@ mod tests {
         fn no_node_is_filled_beyond_its_cap(
             (count, width) in cluster(), partitions in 1_u32..40, cap in 1_usize..20, seed: u64,
         ) {
-            match Placement::new(places(count), cap, seed).place(partitions, width) {
+            match Placement::new(places(count).map(|place| Place { replicas_max: cap, ..place }), seed).place(partitions, width) {
                 Ok(placed) => prop_assert!(nodes(count).all(|node| holds(&placed, node) <= cap)),
                 Err(PlacementError::NodesFull { placed, .. }) => prop_assert!(placed < partitions),
                 Err(error) => prop_assert!(false, "{}", error),
@@ -281,7 +290,7 @@ mod tests {
 
         #[test]
         fn the_same_seed_places_the_same(count in 1_u64..8, partitions in 1_u32..30, seed: u64) {
-            let place = || Placement::new(places(count), 1_000, seed).place(partitions, 1).unwrap();
+            let place = || Placement::new(places(count), seed).place(partitions, 1).unwrap();
             prop_assert_eq!(place(), place());
         }
     }
@@ -294,12 +303,12 @@ mod tests {
     fn replicas_are_in_different_racks_while_there_are_enough() {
         let places = racked(&[(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")]);
         let rack = |node: &NodeId| places.iter().find(|place| place.node == *node).unwrap().rack.clone();
-        for assignment in Placement::new(places.clone(), 1_000, 3).place(30, 3).unwrap() {
+        for assignment in Placement::new(places.clone(), 3).place(30, 3).unwrap() {
             let racks: BTreeSet<String> = assignment.replicas.iter().map(rack).collect();
             assert_eq!(racks.len(), 3, "{assignment}");
         }
         let few = racked(&[(1, "a"), (2, "a"), (3, "b")]);
-        for assignment in Placement::new(few, 1_000, 3).place(5, 3).unwrap() {
+        for assignment in Placement::new(few, 3).place(5, 3).unwrap() {
             assert_eq!(assignment.replicas.len(), 3, "two racks are better than none");
         }
     }
@@ -308,7 +317,7 @@ mod tests {
     fn a_node_that_is_down_is_the_last_resort_and_never_leads() {
         let mut places: Vec<Place> = places(4).collect();
         (places[3].is_alive, places[3].is_ready) = (false, false);
-        let (fourth, place) = (NodeId::new(4), |width| Placement::new(places.clone(), 1_000, 1).place(8, width));
+        let (fourth, place) = (NodeId::new(4), |width| Placement::new(places.clone(), 1).place(8, width));
         assert!(place(3).unwrap().iter().all(|assignment| !assignment.replicas.contains(&fourth)));
         assert!(place(4).unwrap().iter().all(|assignment| assignment.replicas[0] != fourth));
     }
@@ -319,14 +328,14 @@ mod tests {
         for place in &mut places[1..] {
             (place.is_alive, place.is_ready) = (false, false);
         }
-        let refused = Placement::new(places.clone(), 1_000, 0).place(1, 3);
+        let refused = Placement::new(places.clone(), 0).place(1, 3);
         assert_eq!(refused, Err(PlacementError::TooFewAlive { replicas: 3, alive: 1, nodes: 3 }));
-        assert!(Placement::new(places, 1_000, 0).place(1, 1).is_ok());
+        assert!(Placement::new(places, 0).place(1, 1).is_ok());
     }
 
     #[test]
     fn another_topics_load_breaks_ties() {
-        let mut placement = Placement::new(places(3), 1_000, 7);
+        let mut placement = Placement::new(places(3), 7);
         placement.count(&Assignment::new(vec![NodeId::new(1)]), false);
         placement.count(&Assignment::new(vec![NodeId::new(2)]), false);
         let placed = placement.place(1, 1).unwrap();
@@ -334,8 +343,18 @@ mod tests {
     }
 
     #[test]
+    fn full_disks_get_no_replica_while_others_suffice_and_each_node_keeps_its_own_limit() {
+        let mut places = racked(&[(1, "a"), (2, "b"), (3, "c"), (4, "a"), (5, "a"), (6, "b"), (7, "b")]);
+        places[..3].iter_mut().for_each(|place| place.disk = DiskState::Full);
+        places[6].replicas_max = 2;
+        let placed = Placement::new(places, 0).place(12, 3).unwrap();
+        let counts: Vec<usize> = nodes(7).map(|node| holds(&placed, node)).collect();
+        assert!(counts[..3] == [0; 3] && counts[6] == 2, "{counts:?}");
+    }
+
+    #[test]
     fn too_few_nodes_is_said_so() {
-        let refused = Placement::new(places(1), 1_000, 0).place(1, 3);
+        let refused = Placement::new(places(1), 0).place(1, 3);
         assert_eq!(refused, Err(PlacementError::TooFewNodes { replicas: 3, nodes: 1 }));
     }
 }

@@ -22,7 +22,7 @@ use crate::access_key::AccessKey;
 use crate::assignment::Assignment;
 use crate::group_config::GroupOverrides;
 use crate::mirror::{Mirror, Mirrored};
-use crate::node::{NodeRegistration, NodeState};
+use crate::node::{NodeRegistration, NodeState, Standing};
 use crate::quota::Quota;
 use crate::settings::TopicSettings;
 use crate::sqs::{MoveProgress, SigningKey, SqsQueue};
@@ -94,6 +94,18 @@ pub enum MetadataRecord {
         topic: TopicId,
         /// The number of replicas.
         replicas: u32,
+    },
+    /// A topic has more replicas, because the cluster has grown. Needs feature level 26, as do the next two.
+    TopicReplicasGrown {
+        topic: TopicId,
+        replicas: u32,
+    },
+    AutopilotSet {
+        is_on: bool,
+    },
+    NodeStandingSet {
+        node: NodeId,
+        standing: Standing,
     },
     /// Balancing of replicas and leaders over the nodes starts or stops.
     BalancingSet {
@@ -234,6 +246,9 @@ oneof! {
         MirrorSet(mirror) = 60,
         MirrorRemoved { name = 1 } = 61,
         TopicMirrored { topic = 1, mirrored = 2 } = 62,
+        TopicReplicasGrown { topic = 1, replicas = 2 } = 70,
+        AutopilotSet { is_on = 1 } = 71,
+        NodeStandingSet { node = 1, standing = 2 } = 72,
     }
 }
 
@@ -298,18 +313,13 @@ impl fmt::Display for MetadataRecord {
             Self::NodeFenced { node } => write!(f, "node-fenced node={node}"),
             Self::NodeUnfenced { node } => write!(f, "node-unfenced node={node}"),
             Self::NodeRemoved { node } => write!(f, "node-removed node={node}"),
-            Self::PartitionAssigned { partition: TopicPartition { topic, partition }, assignment } => {
-                let generation = assignment.generation;
-                write!(
-                    f,
-                    "partition-assigned topic={topic} partition={partition} nodes={assignment} generation={generation}"
-                )?;
-                write_given(f, "has_own_count", if assignment.has_own_count { "true" } else { "" })?;
-                assignment.added_in.iter().try_for_each(|(node, added_in)| write!(f, " added.{node}={added_in}"))
-            }
+            Self::PartitionAssigned { partition, assignment } => write_partition(f, *partition, assignment),
             Self::TopicReplicasSet { topic, replicas } => {
                 write!(f, "topic-replicas-set topic={topic} replicas={replicas}")
             }
+            Self::TopicReplicasGrown { topic, replicas } => write!(f, "topic-grown topic={topic} replicas={replicas}"),
+            Self::AutopilotSet { is_on } => write!(f, "autopilot-set is_on={is_on}"),
+            Self::NodeStandingSet { node, standing } => write!(f, "node-standing-set node={node} standing={standing}"),
             Self::BalancingSet { is_on } => write!(f, "balancing-set is_on={is_on}"),
             Self::FeatureLevelRaised { level } => write!(f, "feature-level-raised level={level}"),
             Self::UserSet(user) => write_user(f, user),
@@ -348,6 +358,14 @@ impl fmt::Display for MetadataRecord {
     }
 }
 
+fn write_partition(f: &mut fmt::Formatter<'_>, id: TopicPartition, assignment: &Assignment) -> fmt::Result {
+    let TopicPartition { topic, partition } = id;
+    let generation = assignment.generation;
+    write!(f, "partition-assigned topic={topic} partition={partition} nodes={assignment} generation={generation}")?;
+    write_given(f, "has_own_count", if assignment.has_own_count { "true" } else { "" })?;
+    assignment.added_in.iter().try_for_each(|(node, added_in)| write!(f, " added.{node}={added_in}"))
+}
+
 fn write_user(f: &mut fmt::Formatter<'_>, user: &User) -> fmt::Result {
     write!(f, "user-set name={}{}", user.name, if user.is_admin { " is_admin=true" } else { "" })?;
     write_given(f, "roles", &user.roles.join(","))?;
@@ -355,8 +373,10 @@ fn write_user(f: &mut fmt::Formatter<'_>, user: &User) -> fmt::Result {
 }
 
 fn write_topic(f: &mut fmt::Formatter<'_>, topic: &Topic) -> fmt::Result {
-    let Topic { id, name, created_at, replicas, partitions, settings, origin, creator, mirrored } = topic;
+    let Topic { id, name, created_at, replicas, partitions, settings, origin, creator, mirrored, wanted_replicas } =
+        topic;
     write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
+    wanted_replicas.iter().try_for_each(|wanted| write!(f, " wanted_replicas={wanted}"))?;
     write_assignments(f, partitions)?;
     origin.iter().try_for_each(|origin| write!(f, " restored_from={}", origin.home))?;
     creator.iter().try_for_each(|creator| write!(f, " creator={creator:?}"))?;
@@ -374,6 +394,7 @@ fn write_registration(f: &mut fmt::Formatter<'_>, registration: &NodeRegistratio
     write!(f, "node-registered node={node} uuid={uuid} address={address}")?;
     write_given(f, "peer", peer_address)?;
     write_given(f, "rack", rack)?;
+    registration.replicas_max.iter().try_for_each(|max| write!(f, " replicas_max={max}"))?;
     write_given(f, "kafka", &registration.kafka_address)?;
     write_listeners(f, "kafka", &registration.kafka_listeners)?;
     write_listeners(f, "grpc", &registration.grpc_listeners)

@@ -55,11 +55,14 @@ pub struct Topic {
     pub creator: Option<UserName>,
     /// Set if a mirror copies it, or has copied it.
     pub mirrored: Option<Arc<Mirrored>>,
+    /// The number of replicas that it would have got in a larger cluster, until it has them. From feature level 26 on.
+    pub wanted_replicas: Option<u32>,
 }
 
 message! {
     Topic {
         id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7, creator = 8, mirrored = 9,
+        wanted_replicas = 10,
     }
 }
 
@@ -121,7 +124,14 @@ impl Topic {
     /// Gives all partitions the same number of replicas.
     pub(crate) fn set_replicas(&mut self, replicas: u32) {
         self.replicas = replicas;
+        self.wanted_replicas = None;
         self.partitions.iter_mut().for_each(|partition| partition.has_own_count = false);
+    }
+
+    /// Raises the number of replicas towards the wanted one. Partitions with a number of their own keep it.
+    pub(crate) fn grow_replicas(&mut self, replicas: u32) {
+        self.replicas = replicas;
+        self.wanted_replicas.take_if(|wanted| *wanted <= replicas);
     }
 
     pub fn partition(&self, partition: PartitionId) -> Option<&Assignment> {

@@ -41,6 +41,7 @@ fn topic(number: u128, name: &str) -> Topic {
         settings,
         origin: None,
         mirrored: None,
+        wanted_replicas: None,
         creator: None,
     }
 }

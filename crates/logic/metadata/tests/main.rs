@@ -8,6 +8,7 @@
 )]
 
 mod access_keys;
+mod autopilot;
 mod formats;
 mod level17;
 mod mirrors;

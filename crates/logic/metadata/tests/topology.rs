@@ -39,8 +39,15 @@ impl Cluster {
         let index = self.image.revision().map_or(LogIndex::new(1), LogIndex::next);
         let (policy, levels) = (self.policy, Default::default());
         let topic_id = TopicId::from_bytes([index.get() as u8; 16]);
-        let context =
-            Context { now: Timestamp::from_ms(0), topic_id, seed: 0, policy, levels, user: self.user.clone() };
+        let context = Context {
+            now: Timestamp::from_ms(0),
+            topic_id,
+            seed: 0,
+            policy,
+            levels,
+            disks: Default::default(),
+            user: self.user.clone(),
+        };
         let decision = decide(&self.image, &command, &context).map_err(|error| error.to_string())?;
         self.image.replay_entry(index, &decision.records);
         assert_eq!(MetadataImage::from_bytes(&self.image.to_bytes()).as_ref(), Ok(&self.image));

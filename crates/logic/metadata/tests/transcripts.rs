@@ -51,8 +51,9 @@ impl Controller {
             }
             "on" => self.decide(&parse_on_nodes(&self.image, words)),
             "plan" => {
-                let steps = next_steps(&self.image, &Default::default(), &self.policy, &PlanLimits::NONE);
-                steps.iter().map(|step| self.decide(step)).collect()
+                let steps =
+                    next_steps(&self.image, &Default::default(), &self.policy, &PlanLimits::NONE, &Default::default());
+                steps.iter().map(|step| self.decide(&step.command)).collect()
             }
             _ => self.decide(&parse(&self.image, verb, words)),
         }
@@ -68,6 +69,7 @@ impl Controller {
             seed: self.steps,
             policy: self.policy,
             levels: self.levels.clone(),
+            disks: Default::default(),
         };
         let decision = match decide(&self.image, command, &context) {
             Ok(decision) => decision,

@@ -470,21 +470,23 @@ class DescribeClusterRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
-    __slots__ = ("cluster_id", "nodes", "controller", "version", "feature_level")
+    __slots__ = ("cluster_id", "nodes", "controller", "version", "feature_level", "has_autopilot")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    HAS_AUTOPILOT_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     nodes: _containers.RepeatedCompositeFieldContainer[Node]
     controller: int
     version: str
     feature_level: int
-    def __init__(self, cluster_id: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., controller: _Optional[int] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    has_autopilot: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., controller: _Optional[int] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., has_autopilot: bool = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "address", "peer_address", "rack", "state", "is_fenced", "replicas", "preferred_leaders", "version", "data_free_bytes", "leaders", "heard_ms", "is_metadata_voter", "feature_level")
+    __slots__ = ("id", "address", "peer_address", "rack", "state", "is_fenced", "replicas", "preferred_leaders", "version", "data_free_bytes", "leaders", "heard_ms", "is_metadata_voter", "feature_level", "is_lost")
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -499,6 +501,7 @@ class Node(_message.Message):
     HEARD_MS_FIELD_NUMBER: _ClassVar[int]
     IS_METADATA_VOTER_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    IS_LOST_FIELD_NUMBER: _ClassVar[int]
     id: int
     address: str
     peer_address: str
@@ -513,7 +516,8 @@ class Node(_message.Message):
     heard_ms: int
     is_metadata_voter: bool
     feature_level: int
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., is_fenced: bool = ..., replicas: _Optional[int] = ..., preferred_leaders: _Optional[int] = ..., version: _Optional[str] = ..., data_free_bytes: _Optional[int] = ..., leaders: _Optional[int] = ..., heard_ms: _Optional[int] = ..., is_metadata_voter: bool = ..., feature_level: _Optional[int] = ...) -> None: ...
+    is_lost: bool
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., is_fenced: bool = ..., replicas: _Optional[int] = ..., preferred_leaders: _Optional[int] = ..., version: _Optional[str] = ..., data_free_bytes: _Optional[int] = ..., leaders: _Optional[int] = ..., heard_ms: _Optional[int] = ..., is_metadata_voter: bool = ..., feature_level: _Optional[int] = ..., is_lost: bool = ...) -> None: ...
 
 class ClusterHealthRequest(_message.Message):
     __slots__ = ("without_node",)
@@ -588,21 +592,49 @@ class BalanceRequest(_message.Message):
     def __init__(self, validate_only: bool = ...) -> None: ...
 
 class BalanceResponse(_message.Message):
-    __slots__ = ("moves",)
+    __slots__ = ("moves", "is_running", "moves_left", "bytes_left")
     MOVES_FIELD_NUMBER: _ClassVar[int]
+    IS_RUNNING_FIELD_NUMBER: _ClassVar[int]
+    MOVES_LEFT_FIELD_NUMBER: _ClassVar[int]
+    BYTES_LEFT_FIELD_NUMBER: _ClassVar[int]
     moves: _containers.RepeatedCompositeFieldContainer[PlannedMove]
-    def __init__(self, moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ...) -> None: ...
+    is_running: bool
+    moves_left: int
+    bytes_left: int
+    def __init__(self, moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ..., is_running: bool = ..., moves_left: _Optional[int] = ..., bytes_left: _Optional[int] = ...) -> None: ...
+
+class StopBalanceRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class StopBalanceResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class SetAutopilotRequest(_message.Message):
+    __slots__ = ("is_on",)
+    IS_ON_FIELD_NUMBER: _ClassVar[int]
+    is_on: bool
+    def __init__(self, is_on: bool = ...) -> None: ...
+
+class SetAutopilotResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class PlannedMove(_message.Message):
-    __slots__ = ("topic", "partition", "to")
+    __slots__ = ("topic", "partition", "to", "bytes", "reason")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
     TO_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     to: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., to: _Optional[_Iterable[int]] = ..., **kwargs) -> None: ...
+    bytes: int
+    reason: str
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., to: _Optional[_Iterable[int]] = ..., bytes: _Optional[int] = ..., reason: _Optional[str] = ..., **kwargs) -> None: ...
 
 class TransferLeaderRequest(_message.Message):
     __slots__ = ("topic", "partition", "to")

@@ -171,6 +171,8 @@ needs! {
     ReplaceNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
     RemoveNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
     BalanceRequest(_) [validate_only] => [Access::cluster(Alter)];
+    StopBalanceRequest(_) => [Access::cluster(Alter)];
+    SetAutopilotRequest(_) about(it) format!("autopilot:{}", if it.is_on { "on" } else { "off" }) => [Access::cluster(Alter)];
     TransferLeaderRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
     MoveReplicasRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
     CancelMoveRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];

@@ -235,7 +235,8 @@ impl LogService {
         let topic_id = TopicId::from_bytes([0; 16]);
         let policy = self.controller.policy();
         let levels = Default::default();
-        let context = Context { now, topic_id, seed: 0, policy, levels, user: self.creator() };
+        let context =
+            Context { now, topic_id, seed: 0, policy, levels, disks: Default::default(), user: self.creator() };
         let decided = decide(&self.router.image(), command, &context);
         decided.map(drop).map_err(|error| ApiError::new(error.code(), error.to_string()))
     }

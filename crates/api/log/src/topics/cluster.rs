@@ -1,16 +1,13 @@
 //! The cluster as this node knows it: its metadata, its controller, the leaders of partitions, and the disk usage of
 //! this node.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+pub use highwater_broker::cluster_description::Leaders;
 use highwater_metadata::{MetadataImage, NodeState};
 use highwater_types::{LeaderEpoch, NodeId, NodeUuid, Term, Timestamp, TopicName, TopicPartition};
 
 use crate::LogService;
-
-/// The leaders of partitions, with their epochs.
-pub type Leaders = HashMap<TopicPartition, (NodeId, LeaderEpoch)>;
 
 /// The disk that this node stores its data on, and the replicas there.
 #[derive(Clone, Debug)]
@@ -94,23 +91,9 @@ fn controller(service: &LogService) -> Option<NodeId> {
     service.controller_leadership.borrow().leader
 }
 
-/// Returns the leaders of partitions, as far as they are known. For partitions without a local replica, the nodes with
-/// replicas are queried.
+/// Returns the leaders of partitions, as far as they are known.
 pub async fn leaders(service: &LogService, partitions: impl IntoIterator<Item = TopicPartition>) -> Leaders {
-    let mut leaders = Leaders::new();
-    let mut unknown = Vec::new();
-    for id in partitions {
-        let led = service.router.open_partition(id).map(|handle| handle.leadership());
-        match led.and_then(|led| Some((led.leader?, led.epoch))) {
-            Some(leader) => drop(leaders.insert(id, leader)),
-            None => unknown.push(id),
-        }
-    }
-    if !unknown.is_empty() {
-        let replicas = service.cluster_description.replicas(Some(unknown.clone())).await;
-        leaders.extend(unknown.into_iter().filter_map(|id| Some((id, replicas.leader(id)?))));
-    }
-    leaders
+    service.cluster_description.leaders(partitions).await
 }
 
 /// Returns the disk usage of this node.

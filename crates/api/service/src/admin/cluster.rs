@@ -5,16 +5,15 @@
 
 use highwater_api_core::error::{ApiError, Result};
 use highwater_api_log::topics::{ClusterView, reassignments};
-use highwater_broker::cluster_description::NodeReport;
+use highwater_broker::cluster_description::{NodeReport, survey_of};
 use highwater_broker::controller::ControllerError;
 use highwater_broker::controller::health::{
-    Disk, Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without,
+    Disk, Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without, risks, risks_without,
 };
-use highwater_metadata::plan::{PlanLimits, next_steps};
-use highwater_metadata::{Assignment, Command, CommandError, Member, MetadataImage, NodeState, decide};
+use highwater_metadata::{Assignment, Command, CommandError, Member, MetadataImage, NodeState, Standing};
 use highwater_proto::internal::v1::{DescribeReplicas, ReplicasDescribed};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, NodeId, PartitionId, TopicName, TopicPartition};
 
 use crate::AdminService;
 use highwater_api_core::error::unknown;
@@ -41,6 +40,7 @@ impl AdminService {
             controller: view.controller.map(NodeId::get),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: Some(image.feature_level().get()),
+            has_autopilot: image.has_autopilot(),
         })
     }
 
@@ -66,28 +66,14 @@ impl AdminService {
             if without.is_none() { self.as_node().mirrors().mirror_health().await } else { Default::default() };
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
         let audit = if without.is_none() { self.audit_problem(&image) } else { None };
-        let report = |described: ReplicasDescribed| {
-            let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
-            let links = described.node.as_ref().map(Links::of).unwrap_or_default();
-            let audit_failure = described.node.as_ref().and_then(|node| node.audit_failure.clone());
-            let problems = described.node.as_ref().map(|node| node.problems.clone()).unwrap_or_default();
-            Report {
-                replicas: Some(described.replicas),
-                disk: described.node.as_ref().map(Disk::of),
-                is_leaving: described.is_leaving,
-                certificate_seconds_left,
-                links,
-                audit_failure,
-                problems,
-            }
-        };
-        let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();
+        let survey = survey_of(&described);
+        let reports = described.into_iter().map(|(node, described)| (node, health_report(described))).collect();
         let mut found = match without {
             Some(node) => problems_without(node, &image, &reports),
             None => problems(&image, &reports, &self.cluster_description.move_ages(), self.listener()),
         };
         if without.is_none() {
-            found.extend(problems_of_racks(&image, &self.controller.policy()));
+            found.extend(problems_of_racks(&image, &self.controller.policy(), &survey));
         }
         if asks_for_itself && !found.is_empty() {
             self.cluster_description.withdraw_stop();
@@ -104,6 +90,11 @@ impl AdminService {
         });
         // A shortage must not keep an operator from restarting a node with more memory.
         let memory = if without.is_none() { self.memory_problems() } else { Vec::new() };
+        let risks = match without {
+            Some(node) => risks_without(node, &image),
+            None => risks(&image, &self.cluster_description.metadata_members().voters, &survey),
+        };
+        let risks = risks.into_iter().map(|risk| v1::Notice { text: risk.text, advice: risk.advice.to_owned() });
         Ok(v1::ClusterHealthResponse {
             problems: found
                 .chain(memory)
@@ -112,7 +103,7 @@ impl AdminService {
                 .chain(queues.problems)
                 .chain(mirrors.problems)
                 .collect(),
-            notices: [queues.notices, mirrors.notices].concat(),
+            notices: [queues.notices, mirrors.notices, risks.collect()].concat(),
         })
     }
 
@@ -168,16 +159,6 @@ impl AdminService {
         Ok(v1::RemoveNodeResponse {})
     }
 
-    /// Starts to balance replicas and leaders over the nodes, and returns the first steps.
-    pub(crate) async fn balance(&self, request: v1::BalanceRequest) -> Result<v1::BalanceResponse> {
-        let moves = self.planned_moves();
-        // Also without steps: there may be some when the moves in progress are done.
-        if !request.validate_only {
-            self.submit(Command::SetBalancing { is_on: true }).await?;
-        }
-        Ok(v1::BalanceResponse { moves })
-    }
-
     /// Changes the preferred leader of a partition.
     pub(crate) async fn transfer_leader(
         &self,
@@ -203,29 +184,6 @@ impl AdminService {
         Ok(v1::CancelMoveResponse {})
     }
 
-    /// Plans the first steps of balancing, from the metadata that this node has.
-    fn planned_moves(&self) -> Vec<v1::PlannedMove> {
-        let image = self.router.image();
-        let mut balancing = MetadataImage::clone(&image);
-        let policy = self.controller.policy();
-        // Balancing creates no topic and places nothing at random, so the id and the seed do not matter.
-        let topic_id = TopicId::new(uuid::Uuid::nil());
-        let now = self.clock.now();
-        let levels = Default::default();
-        let context = highwater_metadata::Context { now, topic_id, seed: 0, policy, levels, user: None };
-        if let Ok(decision) = decide(&image, &Command::SetBalancing { is_on: true }, &context) {
-            decision.records.iter().for_each(|record| balancing.replay(record));
-        }
-        let voters = self.cluster_description.metadata_members().voters;
-        let moves = |limits: PlanLimits| -> Vec<v1::PlannedMove> {
-            let steps = next_steps(&balancing, &voters, &policy, &limits);
-            steps.into_iter().filter_map(|step| planned(&image, step)).collect()
-        };
-        // A client takes an empty plan for the end, so moves that only wait for others are shown too.
-        let first = moves(PlanLimits::default());
-        if first.is_empty() { moves(PlanLimits::NONE) } else { first }
-    }
-
     fn existing_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
         let partition = PartitionId::new(partition);
         let topic = self.router.topic(&TopicName::new(topic)?)?;
@@ -244,23 +202,17 @@ impl AdminService {
     }
 }
 
-/// Converts a step of a plan for the client; returns `None` for a step that moves nothing.
-fn planned(image: &MetadataImage, step: Command) -> Option<v1::PlannedMove> {
-    let (partition, to): (TopicPartition, Vec<NodeId>) = match step {
-        Command::MoveReplicas { partition, target } => (partition, target),
-        Command::PreferLeader { partition, node } => {
-            let others = image.assignment(partition)?.target_replicas().iter().copied().filter(|other| *other != node);
-            (partition, std::iter::once(node).chain(others).collect())
-        }
-        _ => return None,
-    };
-    let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
-    Some(v1::PlannedMove {
-        topic: image.topic_by_id(partition.topic)?.name.to_string(),
-        partition: partition.partition.get(),
-        from: numbers(&image.assignment(partition)?.replicas),
-        to: numbers(&to),
-    })
+fn health_report(described: ReplicasDescribed) -> Report {
+    let node = described.node.as_ref();
+    Report {
+        disk: node.map(Disk::of),
+        is_leaving: described.is_leaving,
+        certificate_seconds_left: node.and_then(|node| node.certificate_seconds_left),
+        links: node.map(Links::of).unwrap_or_default(),
+        audit_failure: node.and_then(|node| node.audit_failure.clone()),
+        problems: node.map(|node| node.problems.clone()).unwrap_or_default(),
+        replicas: Some(described.replicas),
+    }
 }
 
 fn node_of(member: &Member, image: &MetadataImage, report: Option<&NodeReport>) -> v1::Node {
@@ -279,6 +231,7 @@ fn node_of(member: &Member, image: &MetadataImage, report: Option<&NodeReport>) 
         rack: member.registration.rack.clone(),
         state: state.into(),
         is_fenced: member.is_fenced,
+        is_lost: member.standing == Standing::Lost,
         replicas: count(&|held| held.holds(node)),
         preferred_leaders: count(&|held| held.preferred_leader() == Some(node)),
         version: report.map(|report| report.version.clone()),

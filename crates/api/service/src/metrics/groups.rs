@@ -8,8 +8,8 @@ use highwater_api_groups::GroupLag;
 use crate::AdminService;
 use crate::metrics::{Family, Labels, Source};
 
-/// The most partitions of consumer groups on one page; for each of them the log is read once.
-const PARTITIONS_MAX: usize = 5_000;
+/// The most partitions of consumer groups on one page.
+const PARTITIONS_MAX: usize = 100_000;
 
 /// The consumer groups that this node coordinates.
 #[derive(Clone, Debug)]

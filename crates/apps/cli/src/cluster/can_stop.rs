@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Admin, NodeId, Problem, RequestError};
+use highwater_client::{Admin, ClusterHealth, NodeId, Notice, RequestError};
 use serde_json::json;
 
 use super::report::Health;
@@ -25,7 +25,7 @@ const CHECK_INTERVAL_STEP: Duration = Duration::from_millis(70);
 
 /// Arguments of `cluster can-stop`.
 #[derive(Debug, Args)]
-#[command(after_help = "Partitions with one or two replicas are not checked: they are unavailable when a node stops.")]
+#[command(after_help = "Topics with one or two replicas are only named: they are unavailable whenever a node stops.")]
 pub(crate) struct CanStopArgs {
     /// The node [default: the one at --server]
     node: Option<u64>,
@@ -45,7 +45,7 @@ pub(super) async fn run(args: CanStopArgs, connect: &ConnectArgs) -> Result<(), 
     let mut said = String::new();
     loop {
         let now = match check(&admin, &mut node, connect.servers()).await {
-            Ok(Some(problems)) => problems,
+            Ok(Some(health)) => health,
             Ok(None) => {
                 let servers = connect.servers().join(",");
                 return Err(CliError::Usage(format!("no node has the address {servers}: specify the node by its id")));
@@ -56,14 +56,12 @@ pub(super) async fn run(args: CanStopArgs, connect: &ConnectArgs) -> Result<(), 
             }
             Err(error) => return Err(error.into()),
         };
-        let Some(first) = now.first() else {
-            let node = node.map_or(0, NodeId::get);
-            let text = format_args!("node {node} can be stopped: no partition needs it for its majority");
-            return args.output.done(text, &json!({"node": node, "healthy": true, "problems": []}));
+        let Some(first) = now.problems.first() else {
+            return print_permission(node.map_or(0, NodeId::get), &now.notices, args.output);
         };
         if clock::now() >= deadline {
-            let count = now.len();
-            args.output.print(&Health::new(now))?;
+            let count = now.problems.len();
+            args.output.print(&Health::new(now.problems).with_notices(now.notices))?;
             return Err(CliError::CannotStop(count));
         }
         if said != first.text {
@@ -75,12 +73,23 @@ pub(super) async fn run(args: CanStopArgs, connect: &ConnectArgs) -> Result<(), 
     }
 }
 
+fn print_permission(node: u64, notices: &[Notice], output: OutputArgs) -> Result<(), CliError> {
+    if notices.is_empty() {
+        let text = format_args!("node {node} can be stopped: no partition needs it for its majority");
+        return output.done(text, &json!({"node": node, "healthy": true, "problems": []}));
+    }
+    let texts: Vec<&str> = notices.iter().map(|notice| notice.text.as_str()).collect();
+    let rows = notices.iter().map(|it| json!({"severity": "notice", "text": it.text, "advice": it.advice}));
+    let text = format!("node {node} can be stopped, but {}", texts.join("; "));
+    output.done(text, &json!({"node": node, "healthy": true, "problems": [], "notices": rows.collect::<Vec<_>>()}))
+}
+
 /// Returns what would stand still without the node; `None` if no node has one of the addresses.
 async fn check(
     admin: &Admin,
     node: &mut Option<NodeId>,
     addresses: &[String],
-) -> Result<Option<Vec<Problem>>, RequestError> {
+) -> Result<Option<ClusterHealth>, RequestError> {
     if node.is_none() && addresses.iter().any(|address| address.starts_with("unix:")) {
         // Only the node itself answers on its socket.
         *node = Some(admin.node_usage().await?.node);
@@ -92,7 +101,7 @@ async fn check(
         *node = here.max();
     }
     match *node {
-        Some(node) => admin.cluster_health_without(node).await.map(Some),
+        Some(node) => admin.cluster_health_without_with_notices(node).await.map(Some),
         None => Ok(None),
     }
 }

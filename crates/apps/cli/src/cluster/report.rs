@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use highwater_client::{Cluster, Node, NodeId, NodeState, Notice, PlannedMove, Problem, Severity};
+use highwater_client::{Cluster, Node, NodeId, NodeState, Notice, Problem, Severity};
 use highwater_notation::shown::printable;
 
 use super::lagging;
-use crate::output::{Page, Report, Table, Tone, numbers, row};
+use crate::output::{Page, Report, Table, Tone, row};
 use crate::text::{ms, size, unless_empty};
 
 row! {
@@ -15,6 +15,7 @@ row! {
         controller: Option<u64> = cluster.controller.map(NodeId::get),
         version: String = cluster.version,
         feature_level: Option<u32> = cluster.feature_level,
+        autopilot: bool = cluster.has_autopilot,
         nodes: Vec<NodeRow> = cluster.nodes.into_iter().map(NodeRow::new).collect(),
     }
 }
@@ -31,6 +32,7 @@ row! {
             _ => "active",
         },
         fenced: bool = node.is_fenced,
+        lost: bool = node.is_lost,
         leaders: Option<u32> = node.leaders,
         preferred_leaders: u32 = node.preferred_leaders,
         replicas: u32 = node.replicas,
@@ -46,6 +48,7 @@ impl NodeRow {
     fn state(&self) -> String {
         match (self.fenced, self.state) {
             (false, state) => state.to_owned(),
+            (true, "active") if self.lost => "lost".to_owned(),
             (true, "active") => "fenced".to_owned(),
             (true, state) => format!("{state}, fenced"),
         }
@@ -101,6 +104,7 @@ impl Report for Status {
         head.row(("controller", controller));
         head.row(("version", versions.into_iter().flatten().collect::<Vec<_>>()));
         head.row(("level", self.level()));
+        head.row(("autopilot", if self.autopilot { "on" } else { "off" }));
         format!("{}\n{}", head.render(page), table.render(page))
     }
 }
@@ -146,40 +150,6 @@ impl Report for Health {
     }
 }
 
-row! {
-    pub(super) struct Plan(moves: Vec<PlannedMove>, is_dry_run: bool) {
-        begun: bool = !is_dry_run && !moves.is_empty(),
-        moves: Vec<MoveRow> = moves.into_iter().map(MoveRow::new).collect(),
-    }
-}
-
-row! {
-    struct MoveRow(planned: PlannedMove) {
-        topic: String = planned.topic,
-        partition: u32 = planned.partition.get(),
-        from: Vec<u64> = numbers(&planned.from),
-        to: Vec<u64> = numbers(&planned.to),
-    }
-}
-
-impl Report for Plan {
-    fn table(&self, page: Page) -> String {
-        if self.moves.is_empty() {
-            return "replicas and leaders are spread evenly; nothing to do\n".to_owned();
-        }
-        let what = if self.begun {
-            "started; more steps follow when these are done"
-        } else {
-            "these would be the first steps"
-        };
-        let rows = self.moves.iter().map(|row| (&row.topic, row.partition, &row.from, &row.to));
-        format!(
-            "{what}\n\n{}",
-            Table::new(["TOPIC", "PARTITION", "FROM", "TO"]).keys(2).wrap(["TOPIC"]).rows(rows).render(page)
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -203,6 +173,7 @@ mod tests {
             rack: String::new(),
             state: "active",
             fenced: true,
+            lost: false,
             leaders: None,
             preferred_leaders: 1,
             replicas: 3,
@@ -212,8 +183,14 @@ mod tests {
             metadata_voter: None,
             feature_level: Some(0),
         };
-        let (cluster, version) = ("c".into(), "0.1.0".into());
-        let mut status = Status { cluster, controller: Some(2), version, feature_level: Some(0), nodes: vec![row] };
+        let mut status = Status {
+            cluster: "c".into(),
+            controller: Some(2),
+            version: "0.1.0".into(),
+            feature_level: Some(0),
+            autopilot: true,
+            nodes: vec![row],
+        };
         let line = status.table(Page::PLAIN).lines().last().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(line, "2* a:7400 a:7401 - fenced 65 s ago - 3 1.0 GiB -");
         assert_eq!(status.level(), "0");

@@ -26,7 +26,7 @@ const REPORT_AGAIN_AFTER: u32 = 120;
 const CANCELLED_AFTER: u32 = 20;
 
 /// The rest of an operation; `None` if it is done.
-type Remaining = Result<Option<String>, PollError>;
+pub(super) type Remaining = Result<Option<String>, PollError>;
 
 /// The reason why a poll cannot tell what remains.
 #[derive(Debug, thiserror::Error)]
@@ -121,16 +121,6 @@ pub(super) async fn replicas(admin: &Admin, node: NodeId) -> Remaining {
 
 async fn find_node(admin: &Admin, node: NodeId) -> Result<Option<Node>, RequestError> {
     Ok(admin.describe_cluster().await?.nodes.into_iter().find(|found| found.id == node))
-}
-
-/// Checks whether partitions are still moving, or the cluster plans further moves.
-pub(super) async fn moves(admin: &Admin) -> Remaining {
-    let topics = admin.list_topics().await?;
-    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let moving = partitions.filter(|partition| !partition.target.is_empty()).count();
-    let planned = admin.balance(true).await?.len();
-    let is_done = moving + planned == 0;
-    Ok((!is_done).then(|| format!("{} moving, {} planned", count(moving, "partition"), count(planned, "step"))))
 }
 
 /// Checks whether a partition has another leader than the node `to`.

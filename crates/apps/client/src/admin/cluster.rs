@@ -24,6 +24,8 @@ pub struct Cluster {
     /// The feature level that all nodes support: features that need a higher level are refused until all nodes are
     /// upgraded. `None` from a server that does not know feature levels.
     pub feature_level: Option<u32>,
+    /// True if the cluster balances and repairs without an operator.
+    pub has_autopilot: bool,
 }
 
 /// A node of the cluster. Values that the node did not report are `None`.
@@ -42,6 +44,8 @@ pub struct Node {
     pub state: NodeState,
     /// True if the controller has received no heartbeat from the node for a while.
     pub is_fenced: bool,
+    /// True if the node has been fenced for so long that the autopilot rebuilds its replicas on other nodes.
+    pub is_lost: bool,
     /// The number of partitions of which the node holds a replica.
     pub replicas: u32,
     /// The number of partitions of which the node is the preferred leader.
@@ -126,6 +130,24 @@ pub struct PlannedMove {
     pub from: Vec<NodeId>,
     /// The replicas after the move.
     pub to: Vec<NodeId>,
+    /// The bytes that have to be copied.
+    pub bytes: u64,
+    /// Why the step is taken, as a text for people.
+    pub reason: String,
+}
+
+/// What a balance has yet to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BalancePlan {
+    /// The next steps.
+    pub moves: Vec<PlannedMove>,
+    /// True if a balance was in progress before the request; `None` from an older server.
+    pub is_running: Option<bool>,
+    /// An estimate of the partitions that have yet to move, including those in progress.
+    pub moves_left: u64,
+    /// An estimate of the bytes that they copy.
+    pub bytes_left: u64,
 }
 
 /// The resources that a node has used since its process started.
@@ -165,7 +187,7 @@ impl Admin {
         Ok(self.cluster_health_with_notices().await?.problems)
     }
 
-    /// Returns the problems of the cluster, and the notices about its queues.
+    /// Returns the problems of the cluster, and the notices about its queues and its risks.
     ///
     /// # Errors
     /// Fails if the request fails.
@@ -182,8 +204,16 @@ impl Admin {
     /// # Errors
     /// Fails if the request fails.
     pub async fn cluster_health_without(&self, node: NodeId) -> Result<Vec<Problem>, RequestError> {
+        Ok(self.cluster_health_without_with_notices(node).await?.problems)
+    }
+
+    /// Does the same, and names the topics with one or two replicas on the node in notices.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn cluster_health_without_with_notices(&self, node: NodeId) -> Result<ClusterHealth, RequestError> {
         let message = v1::ClusterHealthRequest { without_node: Some(node.get()) };
-        self.call(RetryPolicy::Idempotent, message, |answer| answer.problems).await
+        self.call(RetryPolicy::Idempotent, message, |answer| answer).await
     }
 
     /// Returns the resource usage of the node that answers.
@@ -236,8 +266,32 @@ impl Admin {
     /// # Errors
     /// Fails if the request fails.
     pub async fn balance(&self, is_validate_only: bool) -> Result<Vec<PlannedMove>, RequestError> {
+        Ok(self.balance_with_plan(is_validate_only).await?.moves)
+    }
+
+    /// Does the same, and also returns how much is left to do.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn balance_with_plan(&self, is_validate_only: bool) -> Result<BalancePlan, RequestError> {
         let message = v1::BalanceRequest { validate_only: is_validate_only };
-        self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.moves).await
+        self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer).await
+    }
+
+    /// Stops a balance, also one that the autopilot has begun or is about to begin. Moves in progress are finished.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn stop_balance(&self) -> Result<(), RequestError> {
+        self.call(RetryPolicy::Idempotent, v1::StopBalanceRequest {}, drop).await
+    }
+
+    /// Lets the cluster balance and repair without an operator, or not.
+    ///
+    /// # Errors
+    /// Fails if some nodes run a version without the autopilot, or if the request fails.
+    pub async fn set_autopilot(&self, is_on: bool) -> Result<(), RequestError> {
+        self.call(RetryPolicy::Idempotent, v1::SetAutopilotRequest { is_on }, drop).await
     }
 
     /// Makes another replica of a partition the preferred leader. It takes over as soon as it is in sync.
@@ -280,15 +334,16 @@ impl Admin {
 }
 
 wire_structs! {
-    DescribeClusterResponse => Cluster { id = cluster_id, nodes, controller, version, feature_level }
+    DescribeClusterResponse => Cluster { id = cluster_id, nodes, controller, version, feature_level, has_autopilot }
     Node => Node {
         id, address, peer_address, rack, state, is_fenced, replicas, preferred_leaders, leaders, version,
-        data_free_bytes, heard = heard_ms, is_metadata_voter, feature_level,
+        data_free_bytes, heard = heard_ms, is_metadata_voter, feature_level, is_lost,
     }
     ClusterHealthResponse => ClusterHealth { problems, notices }
     Notice => Notice { text, advice }
     Problem => Problem { severity, text, advice }
-    PlannedMove => PlannedMove { topic, partition, from, to }
+    PlannedMove => PlannedMove { topic, partition, from, to, bytes, reason }
+    BalanceResponse => BalancePlan { moves, is_running, moves_left, bytes_left }
     NodeUsageResponse => NodeUsage {
         node, cpu = cpu_seconds, rss_bytes, rss_peak_bytes, uptime = uptime_seconds, data_free_bytes, process,
     }

@@ -33,6 +33,8 @@ macro_rules! unimplemented_operator_methods {
             replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse;
             remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
             balance(BalanceRequest) -> BalanceResponse;
+            stop_balance(StopBalanceRequest) -> StopBalanceResponse;
+            set_autopilot(SetAutopilotRequest) -> SetAutopilotResponse;
             transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
             move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
             cancel_move(CancelMoveRequest) -> CancelMoveResponse;

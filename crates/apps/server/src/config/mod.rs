@@ -194,6 +194,10 @@ pub struct ClusterConfig {
     pub addresses: BTreeMap<NodeId, String>,
     /// The failure domain of the node, such as its rack; empty if it is unknown.
     pub rack: String,
+    /// The time after the last new node from which the autopilot balances.
+    pub balance_after: Duration,
+    /// The time after which the autopilot takes a fenced node for lost.
+    pub repair_after: Duration,
 }
 
 /// The encryption of connections.

@@ -277,6 +277,11 @@ options! {
         /// The failure domain of this node, such as a rack or a zone. Replicas are placed in different domains where
         /// possible.
         rack: String = "\"\"";
+        /// The autopilot gives new nodes their share once none has joined for this long. The controller's value counts.
+        balance_after: Period = "\"1m\"";
+        /// The autopilot rebuilds the replicas and the vote of a node elsewhere once it has been down for this long. The
+        /// controller's value counts.
+        repair_after: Period = "\"15m\"";
         /// Allows listening on an address that other machines can reach without certificates. Anyone who can reach the
         /// port can take part in the cluster.
         allow_insecure_network: bool = "false";

@@ -218,7 +218,11 @@ impl Check {
         let addresses = addresses_by_node(&raw.addresses.0).ok_or_else(|| {
             self.not_allowed("cluster.addresses", "empty, or ID=HOST:PORT with different ids and addresses".to_owned())
         })?;
-        Ok(ClusterConfig { listen, advertised, first_voters, join, addresses, rack: raw.rack })
+        let delays = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
+        let balance_after = self.period("cluster.balance_after", raw.balance_after, delays.clone())?;
+        let repair_after = self.period("cluster.repair_after", raw.repair_after, delays)?;
+        let rack = raw.rack;
+        Ok(ClusterConfig { listen, advertised, first_voters, join, addresses, rack, balance_after, repair_after })
     }
 
     fn listen(

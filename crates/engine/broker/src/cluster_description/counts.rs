@@ -3,7 +3,7 @@
 //!
 //! Never: reads a record, asks a quorum, or wakes a queue group. While a leader changes, its part may be missing.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_proto::internal::v1::{
@@ -13,6 +13,10 @@ use highwater_types::{Holes, Offset, OffsetRange, TopicId, TopicPartition};
 
 use super::{ClusterDescription, wire};
 use crate::partition::PartitionHandle;
+use std::time::Duration;
+
+/// The time for which a scrape waits for other nodes.
+const HELD_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The counts of a partition, as its leader reports them.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -149,6 +153,32 @@ impl ClusterDescription {
                     ends.remove(&id);
                     found.insert(id, wire::holes(&replica.holes, &replica.gaps));
                 }
+            }
+        }
+        found
+    }
+
+    /// Returns the committed offsets of partitions and their holes, with one request to each node. A partition is left out if
+    /// its leader does not answer soon.
+    pub async fn held_records(&self, ids: BTreeSet<TopicPartition>) -> HashMap<TopicPartition, (OffsetRange, Holes)> {
+        let mut found = HashMap::new();
+        if ids.is_empty() {
+            return found;
+        }
+        let ids = Vec::from_iter(ids);
+        let keys = ids.iter().copied().map(wire::key).collect();
+        let request = DescribeReplicas { keys, with_holes: true, ..Default::default() };
+        let answers: FuturesUnordered<_> =
+            self.other_holders(&ids).into_iter().map(|node| self.ask([node].into(), &request)).collect();
+        let others: Vec<_> = answers.take_until(tokio::time::sleep(HELD_TIMEOUT)).concat().await;
+        let reports = others.into_iter().map(|(_, described)| described).chain([self.answer(&request).await]);
+        let mut led: Vec<_> = reports.flat_map(|described| described.replicas).filter(|it| it.serves).collect();
+        // An old leader and a new one may both report.
+        led.sort_by_key(|replica| replica.term);
+        for replica in led {
+            let held = Offset::new(replica.log_start).zip(Offset::new(replica.high_watermark));
+            if let (Some(id), Some((start, end))) = (wire::partition(&replica.key), held) {
+                found.insert(id, (OffsetRange::new(start, end), wire::holes(&replica.holes, &replica.gaps)));
             }
         }
         found

@@ -9,12 +9,13 @@ mod links;
 mod moves;
 mod racks;
 mod reported;
+mod risks;
 mod stop;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_metadata::{Assignment, Member, MetadataImage, NodeState};
+use highwater_metadata::{Assignment, Member, MetadataImage, NodeState, Standing};
 use highwater_proto::internal::v1::{NodeDescription, PeerDescription, ReplicaDescription, ReportedProblem};
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
@@ -29,6 +30,7 @@ pub use self::moves::MoveAges;
 pub(crate) use self::moves::Moves;
 pub use self::racks::problems_of_racks;
 pub(crate) use self::reported::{NodeProblem, has_stopped_for_good};
+pub use self::risks::{risks, risks_without};
 pub use self::stop::problems_without;
 
 /// The number of entries that a replica in sync may lack.
@@ -204,7 +206,13 @@ impl<'a> Checks<'a> {
 
     fn node(&mut self, member: &Member) {
         let (node, address) = (member.node(), member.registration.address_for(self.listener));
-        if member.is_fenced {
+        if member.standing == Standing::Lost && member.state != NodeState::Decommissioning {
+            let advice = "restart it, or remove it with `highwater cluster decommission`; its replicas are rebuilt \
+                          where another node has room, and a majority of their partition is up";
+            let left = self.image.replica_count(node);
+            let text = format!("node {node} ({address}) is fenced and counts as lost; it still has {left} replicas");
+            self.note(if left > 0 { Critical } else { Warning }, "node-lost", text, advice);
+        } else if member.is_fenced {
             let advice = "restart it; if its data is lost, add a new node and run `highwater cluster replace`";
             let text = format!("node {node} ({address}) does not answer the controller and is fenced");
             self.note(Critical, "node-fenced", text, advice);

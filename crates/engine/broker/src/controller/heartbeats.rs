@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use highwater_metadata::MetadataImage;
+use highwater_metadata::plan::Disk;
 use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::ControllerHandle;
 use super::failure_detector::{FRESH, FailureDetector, SILENCE_MAX};
+use crate::cluster_description::is_upgrading;
 use crate::peer::Contact;
 
 /// The interval of the heartbeats, and of the controller's checks.
@@ -45,6 +47,19 @@ impl Heartbeats {
     pub(super) fn levels(&self, now: Instant) -> BTreeMap<NodeId, FeatureLevel> {
         let recent = self.all(now).into_iter().filter(|(_, (age, _))| *age < FRESH);
         recent.map(|(node, (_, heartbeat))| (node, FeatureLevel::new(heartbeat.feature_level))).collect()
+    }
+
+    /// Returns the disks of the nodes that have reported theirs.
+    pub(super) fn disks(&self) -> BTreeMap<NodeId, Disk> {
+        let disk = |heard: &NodeHeartbeat| Some(Disk::new(heard.stored_bytes?, heard.free_bytes, heard.floor_bytes));
+        self.lock().iter().filter_map(|(node, (_, heard))| Some((*node, disk(heard)?))).collect()
+    }
+
+    /// Returns whether the nodes that are not fenced run different versions.
+    pub(super) fn is_upgrading(&self, image: &MetadataImage) -> bool {
+        let heard = self.lock();
+        let alive = image.members().filter(|member| !member.is_fenced).filter_map(|member| heard.get(&member.node()));
+        is_upgrading(alive.map(|(_, heard)| (heard.version.as_str(), heard.feature_level)))
     }
 
     /// Returns the median clock of the nodes that are alive; of two, the earlier one. `None` if there is no second

@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_metadata::{Member, MetadataImage, PlanLimits, metadata_voters, next_steps};
+use highwater_metadata::{Member, MetadataImage, metadata_voters};
 use highwater_types::NodeId;
 
+use super::ControllerHandle;
 use super::health::node_list;
-use super::{ControllerError, ControllerHandle};
+use super::planner::Planner;
+use crate::cluster_description::ClusterDescription;
 use crate::pace::calm_pause;
 use crate::raft::Replica;
 
@@ -22,22 +24,24 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const SETTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Carries out what the image requires, while this node leads the metadata group.
-pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output = ()>) {
+pub(super) async fn run(
+    controller: &ControllerHandle,
+    description: ClusterDescription,
+    stop: impl Future<Output = ()>,
+) {
     let replica = &controller.replica;
     tokio::pin!(stop);
     let (mut images, mut leadership) = (controller.image(), replica.leadership());
-    // A plan follows from the image and the voters, and visits every partition. These are the last ones that needed none.
-    let mut settled = (None, BTreeSet::new());
+    let mut planner = Planner::new(controller, description);
     loop {
         let image = Arc::clone(&images.borrow_and_update());
         let serves = leadership.borrow_and_update().serves_writes;
+        planner.observe(&image);
         let work = async {
             let mut pause = SETTLE_PAUSE;
             if serves && image.cluster().is_some() {
                 keep_members(replica, &image).await;
-                let basis = (image.revision(), replica.status().members.all_voters());
-                if settled != basis && !plan(controller, &image, &basis.1).await {
-                    settled = basis;
+                if planner.run(&image, replica.status().members.all_voters()).await {
                     pause = pause.max(calm_pause(image.topics().len()));
                 }
             }
@@ -55,19 +59,6 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
             () = work => {}
         }
     }
-}
-
-/// Returns whether there was something to do.
-async fn plan(controller: &ControllerHandle, image: &MetadataImage, voters: &BTreeSet<NodeId>) -> bool {
-    let steps = next_steps(image, voters, &controller.policy, &PlanLimits::default());
-    let has_steps = !steps.is_empty();
-    for command in steps {
-        let done = controller.submit_own(command).await;
-        if matches!(done, Err(ControllerError::NotController { .. } | ControllerError::Stopped)) {
-            break;
-        }
-    }
-    has_steps
 }
 
 /// Makes the right nodes voters of the metadata group, and all others learners.

@@ -170,6 +170,7 @@ impl Task {
             seed: self.clock.unique_id().as_u64_pair().1,
             policy: Policy { memory: self.shortage.state(), ..self.policy },
             levels: self.heartbeats.levels(self.clock.instant()),
+            disks: self.heartbeats.disks().into_iter().map(|(node, disk)| (node, disk.state())).collect(),
             user,
         }
     }

@@ -238,6 +238,7 @@ async fn topics_that_go_take_their_offsets_along() {
         settings: highwater_metadata::TopicSettings::default(),
         origin: None,
         mirrored: None,
+        wanted_replicas: None,
         creator: None,
     };
     let mut image = MetadataImage::default();

@@ -69,6 +69,7 @@ mod tests {
             settings: TopicSettings::default(),
             origin: None,
             mirrored: None,
+            wanted_replicas: None,
             creator: None,
         };
         let mut image = MetadataImage::default();

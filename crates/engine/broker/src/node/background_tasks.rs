@@ -9,6 +9,7 @@ use highwater_types::FeatureLevel;
 use tokio::sync::mpsc;
 
 use super::disk_shares::DiskShares;
+use super::local_replicas::Counts;
 use super::metadata::Metadata;
 use super::partition_lifecycle::{maintain_metadata, share_checkpoints};
 use super::supervise::NodeFailure;
@@ -89,9 +90,18 @@ impl Node {
         self.start_archive(clock, maintenance_pause);
         let orphans = self.transactions.clone().abort_orphans(maintenance_pause);
         failures.spawn_background(tasks, "transactions", orphans);
+        self.start_controller_tasks(clock);
+    }
+
+    fn start_controller_tasks(&self, clock: &Clock) {
+        let Self { tasks, failures, .. } = self;
+        let controller = &self.metadata.controller;
+        let announcements = self.cluster_description.clone().announce_leaders(self.network.clone());
+        failures.spawn_background(tasks, "new leaders", announcements);
         let heartbeats = controller.clone().send_heartbeats(self.heartbeat(clock.clone()), tasks.requested());
         failures.spawn_vital(tasks, "heartbeats", heartbeats);
-        failures.spawn_vital(tasks, "controller", controller.clone().reconcile(tasks.requested()));
+        let plans = controller.clone().reconcile(self.cluster_description.clone(), tasks.requested());
+        failures.spawn_vital(tasks, "controller", plans);
         failures.spawn_vital(tasks, "reassignment", Arc::clone(&self.reassignment).run(tasks.requested()));
     }
 
@@ -141,7 +151,7 @@ impl Node {
     fn heartbeat(&self, clock: Clock) -> HeartbeatSource {
         let (identity, gate, replicas) = (self.identity, self.router.disk_gate().clone(), self.replicas.clone());
         Arc::new(move || {
-            let (replicas, leaders) = replicas.recent_counts();
+            let Counts { replicas, leaders, stored_bytes } = replicas.recent_counts();
             NodeHeartbeat {
                 node: identity.node.get(),
                 uuid: bytes::Bytes::copy_from_slice(&identity.uuid.to_bytes()),
@@ -153,6 +163,8 @@ impl Node {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 feature_level: FeatureLevel::NEWEST.get(),
                 clock_ms: clock.machine().as_ms(),
+                stored_bytes: Some(stored_bytes),
+                floor_bytes: gate.floor_bytes(),
             }
         })
     }

@@ -8,7 +8,7 @@ use highwater_types::NodeUuid;
 use tokio::sync::watch;
 
 use super::formation::ClusterOptions;
-use super::{StartError, on_disk};
+use super::{NodeOptions, StartError, on_disk};
 use crate::peer::Hello;
 
 /// This node, before it has a place in a cluster and after.
@@ -20,13 +20,20 @@ pub(super) struct LocalNode {
     address: String,
     /// The UUID of the data directory, if the node gets its place by an offer.
     new_uuid: NodeUuid,
+    replicas_max: usize,
     identity: watch::Sender<Option<Identity>>,
 }
 
 impl LocalNode {
-    pub(super) fn new(data: Arc<DataDir>, options: ClusterOptions, address: String, new_uuid: NodeUuid) -> Self {
-        let identity = watch::Sender::new(data.identity());
-        Self { data, options, address, new_uuid, identity }
+    pub(super) fn new(data: Arc<DataDir>, options: &NodeOptions) -> Self {
+        Self {
+            identity: watch::Sender::new(data.identity()),
+            data,
+            options: options.cluster.clone(),
+            address: options.address.clone(),
+            new_uuid: NodeUuid::new(options.clock.unique_id()),
+            replicas_max: options.policy.replicas_per_node_max,
+        }
     }
 
     pub(super) fn data(&self) -> Arc<DataDir> {
@@ -90,6 +97,7 @@ impl LocalNode {
             kafka_address: self.options.kafka_address.clone(),
             kafka_listeners: self.options.kafka_listeners.clone(),
             grpc_listeners: self.options.grpc_listeners.clone(),
+            replicas_max: Some(self.replicas_max),
         }
     }
 }

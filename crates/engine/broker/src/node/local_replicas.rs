@@ -18,12 +18,20 @@ use crate::planted::{self, Site};
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Open, OpenPartitions};
 
+/// What the replicas of a node add up to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) replicas: u32,
+    pub(crate) leaders: u32,
+    pub(crate) stored_bytes: u64,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct LocalReplicas {
     metadata: Replica,
     partitions: watch::Receiver<OpenPartitions>,
     /// The last count that [`LocalReplicas::recent_counts`] has made.
-    counted: Arc<Mutex<(Pace, (u32, u32))>>,
+    counted: Arc<Mutex<(Pace, Counts)>>,
 }
 
 impl LocalReplicas {
@@ -45,6 +53,9 @@ impl LocalReplicas {
         for (id, handle) in ids.filter_map(|id| partitions.get_key_value(&id)).chain(all) {
             let key = log_key(*id).to_bytes();
             let replica = handle.replica();
+            if !keys.is_empty() {
+                replica.note_wanted();
+            }
             replicas.extend(replica.scope().call(|| (key, with_records(describe(key, &replica.status()), handle))));
         }
         ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
@@ -62,23 +73,23 @@ impl LocalReplicas {
         self.metadata.status().members
     }
 
-    /// Returns the number of partitions that this node holds, and the number of those that it leads.
-    pub(crate) fn counts(&self) -> (u32, u32) {
+    pub(crate) fn counts(&self) -> Counts {
         let partitions = self.partitions.borrow();
         let leads = partitions.values().filter(|open| open.replica().current_leadership().is_leader).count();
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        (count(partitions.len()), count(leads))
+        let stored_bytes = partitions.values().map(Open::size_bytes).sum();
+        Counts { replicas: count(partitions.len()), leaders: count(leads), stored_bytes }
     }
 
-    /// Like [`LocalReplicas::counts`], for a periodic caller. With many partitions the leaders are not counted each time.
-    pub(super) fn recent_counts(&self) -> (u32, u32) {
+    /// Like [`LocalReplicas::counts`], for a periodic caller. With many partitions they are not visited each time.
+    pub(super) fn recent_counts(&self) -> Counts {
         let partitions = self.partitions.borrow().len();
         let (pace, counts) = &mut *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
         let held = u32::try_from(partitions).unwrap_or(u32::MAX);
-        if pace.is_due(partitions, counts.0.abs_diff(held) > held / 4) {
+        if pace.is_due(partitions, counts.replicas.abs_diff(held) > held / 4) {
             *counts = self.counts();
         }
-        (held, counts.1.min(held))
+        Counts { replicas: held, leaders: counts.leaders.min(held), ..*counts }
     }
 }
 

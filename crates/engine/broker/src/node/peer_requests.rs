@@ -137,6 +137,13 @@ impl PeerRequestHandler {
                 let router = &self.running(STARTING)?.router;
                 Ok(Answer::DiskReportTaken(super::disk_reports::take(router, from, &report)))
             }
+            Some(Ask::LeaderReport(report)) => {
+                let from =
+                    from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster lead partitions"))?;
+                Ok(Answer::LeaderReportTaken(
+                    self.running(STARTING)?.cluster_description.take_leader_report(from, &report),
+                ))
+            }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not support that request; upgrade all nodes";

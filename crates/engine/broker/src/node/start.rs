@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_storage::{DataDir, Identity, LogKey};
-use highwater_types::NodeUuid;
 use tokio::sync::{mpsc, watch};
 
 use super::disk::open_data;
@@ -50,9 +49,7 @@ impl Base {
         clock_watch::resume(&data, &options.clock).await?;
         let failures = Failures::new();
         failures.watch_disk(data.flusher());
-        let new_uuid = NodeUuid::new(options.clock.unique_id());
-        let (cluster, address) = (options.cluster.clone(), options.address.clone());
-        let local = Arc::new(LocalNode::new(Arc::clone(&data), cluster, address, new_uuid));
+        let local = Arc::new(LocalNode::new(Arc::clone(&data), options));
         let requests = Arc::new(PeerRequestHandler::new(Arc::clone(&local)));
         let peers = Peers::new(Arc::clone(&options.network.transport), local.hello(), options.clock.clone());
         peers.on_request(Arc::new(PeerRequestService::new(&requests)));

@@ -52,6 +52,7 @@ mod tests {
             let (created_at, partitions, settings, origin, creator) = Default::default();
             let topic = Topic {
                 mirrored: None,
+                wanted_replicas: None,
                 id: id(number),
                 name,
                 created_at,

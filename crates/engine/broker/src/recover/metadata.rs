@@ -71,6 +71,7 @@ impl StoppedNode {
                 records.push(MetadataRecord::TopicCreated(Topic {
                     origin: None,
                     mirrored: None,
+                    wanted_replicas: None,
                     creator: None,
                     id,
                     name,

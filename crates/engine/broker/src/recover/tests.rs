@@ -48,6 +48,7 @@ fn disk_with(nodes: &[u64], entries: Entries) -> SimDisk {
         settings: TopicSettings::default(),
         origin: None,
         mirrored: None,
+        wanted_replicas: None,
         creator: None,
     };
     let mut records = vec![MetadataRecord::ClusterFormed { cluster }, MetadataRecord::TopicCreated(topic)];

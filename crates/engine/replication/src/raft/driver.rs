@@ -84,6 +84,7 @@ impl Driver {
             None => End::failed("its task panicked; see the log"),
         };
         self.inbox.close();
+        self.timer.lock().allow_sleep(false);
         let last = View { is_leader: false, leader: None, peers: Vec::new(), ..self.view.get() };
         self.view.update(|view| *view = last);
         self.supervisor.end(end, self.store.log());
@@ -97,7 +98,9 @@ impl Driver {
                 Box::pin(self.begin_log(entry)).await?;
             } else if self.is_stored_as_viewed(&machine) {
                 self.network.set_timed(self.view.read(|view| !view.is_leader || !view.peers.is_empty()));
+                self.timer.lock().allow_sleep(true);
                 steady::run(self, &mut machine).await?;
+                self.timer.lock().allow_sleep(false);
                 self.network.set_timed(true);
             }
             core = Box::pin(self.resume(machine)).await?;

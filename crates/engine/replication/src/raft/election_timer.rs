@@ -9,6 +9,7 @@
 //!   all such Raft groups of two nodes share. A member agrees if its log ends with the same entry and it knows that entry
 //!   to be committed. While a majority agrees, and no member that answers disagrees, the leader is **quiet**: it sends no
 //!   heartbeats of its own.
+//! - A Raft group that stays quiet [sleeps](sleep), and is not even checked.
 //! - Followers campaign one after the other, not at random. Each has a place in the order, a different one in each Raft
 //!   group, so that two followers that lost their leader do not split the votes.
 //!
@@ -22,12 +23,15 @@
 //! - A follower that agreed to a coalesced heartbeat supports no other candidate for the length of [`LEASE`], as it
 //!   would after a heartbeat of its own Raft group.
 
+mod sleep;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_types::{LogIndex, NodeId, Term};
 use tokio::time::Instant;
 
+use self::sleep::Sleeping;
 use super::config::{ELECTION_MS_MAX, LEADER_LEASE};
 use crate::runtime::pseudo_random;
 
@@ -65,6 +69,9 @@ const CAMPAIGN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The time for which a leader without a lease answers the campaigns of its followers with heartbeats.
 const DEFENCE: Duration = Duration::from_secs(1);
+
+/// The time for which a campaign goes first after a client has needed the leader.
+const WANTED_FOR: Duration = Duration::from_secs(10);
 
 /// The state of an idle Raft group: every entry up to `last`, the end of the log, is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +146,7 @@ pub(super) struct Candidacy {
     pub(super) overdue: Duration,
     /// The number of campaigns since then.
     pub(super) attempts: u64,
-    /// Set unless the last contact to a leader was an append.
+    /// Set unless the last contact to a leader was an append, or a client waits for a leader.
     pub(super) was_idle: bool,
     /// The place of this replica in the order of its Raft group.
     pub(super) rank: u32,
@@ -182,6 +189,9 @@ pub(super) struct ElectionTimer {
     is_idle: bool,
     is_quiet: bool,
     needs_renewal: bool,
+    sleeping: Sleeping,
+    /// When a client last needed the leader.
+    wanted_at: Option<Instant>,
 }
 
 impl ElectionTimer {
@@ -195,7 +205,7 @@ impl ElectionTimer {
         self.challenged_at = None;
         match role {
             Role::Follower { leader, term, rank: Some(rank), .. } => {
-                let contact = self.contact.filter(|contact| (contact.leader, contact.term) == (*leader, *term));
+                let contact = self.contact().filter(|contact| (contact.leader, contact.term) == (*leader, *term));
                 let since = match contact {
                     Some(contact) => {
                         self.leaderless_since = None;
@@ -228,7 +238,8 @@ impl ElectionTimer {
             leader,
             overdue: now.duration_since(due),
             attempts: self.campaigns,
-            was_idle: self.contact.is_none_or(|contact| contact.is_heartbeat),
+            was_idle: self.contact().is_none_or(|contact| contact.is_heartbeat)
+                && self.wanted_at.is_none_or(|at| now >= at + WANTED_FOR),
             rank,
             tie_break: pseudo_random(seed, 0),
         })
@@ -240,6 +251,10 @@ impl ElectionTimer {
         let jitter = pseudo_random(seed, self.campaigns) % CAMPAIGN_PAUSE_MS;
         self.campaign_after = Some(now + Duration::from_millis(CAMPAIGN_PAUSE_MS + jitter));
         self.open_campaign = Some(OpenCampaign { began: now, term, refusals: 0 });
+    }
+
+    pub(super) const fn note_wanted(&mut self, now: Instant) {
+        self.wanted_at = Some(now);
     }
 
     /// Notes that a voter has refused the pre-vote, or was not reached.
@@ -257,7 +272,7 @@ impl ElectionTimer {
     /// Returns the last campaign, unless it has timed out or a leader has made contact since it began.
     pub(super) fn open_campaign(&self, now: Instant) -> Option<OpenCampaign> {
         let campaign = self.open_campaign?;
-        let has_leader = self.contact.is_some_and(|contact| contact.at > campaign.began);
+        let has_leader = self.contact().is_some_and(|contact| contact.at > campaign.began);
         (!has_leader && now < campaign.began + CAMPAIGN_TIMEOUT).then_some(campaign)
     }
 
@@ -284,7 +299,7 @@ impl ElectionTimer {
         self.is_idle = self.note_idle(idle, now).is_some_and(|lasted| lasted >= IDLE_MIN)
             && self.written_at.is_none_or(|written| now.duration_since(written) >= IDLE_MIN)
             && !others.is_empty();
-        let agrees = |node: &&NodeId| self.agreed.get(node).is_some_and(|at| now.duration_since(*at) < AGREEMENT_VALID);
+        let agrees = |node: &&NodeId| self.agrees(**node, now);
         let agreeing = 1 + others.iter().filter(agrees).count();
         // The acknowledgement of such a member was lost. Without another one, it would never count as in sync.
         let owes_answer = behind.iter().any(|node| agrees(&node));
@@ -315,6 +330,7 @@ impl ElectionTimer {
             self.idle = idle.map(|idle| (idle, now));
             self.agreed.clear();
             self.disagreed.clear();
+            self.sleeping.leave_members();
         }
         self.idle.map(|(_, since)| now.duration_since(since))
     }
@@ -362,14 +378,14 @@ impl ElectionTimer {
     /// Returns whether this replica refuses to support a candidate, because its leader is alive. Only coalesced heartbeats
     /// count here; see [`Self::is_leased`] for appends.
     pub(super) fn refuses_candidate(&self, candidate: NodeId, now: Instant) -> bool {
-        let heartbeat = self.contact.filter(|contact| contact.is_heartbeat && contact.leader != candidate);
+        let heartbeat = self.contact().filter(|contact| contact.is_heartbeat && contact.leader != candidate);
         heartbeat.is_some_and(|contact| now.duration_since(contact.at) < LEASE)
     }
 
     /// Returns whether the leader of this term has made contact recently.
     pub(super) fn hears_leader(&self, term: Term, now: Instant) -> bool {
         let lease = |contact: &LeaderContact| if contact.is_heartbeat { LEASE } else { LEADER_LEASE };
-        self.contact.is_some_and(|contact| contact.term == term && now < contact.at + lease(&contact))
+        self.contact().is_some_and(|contact| contact.term == term && now < contact.at + lease(&contact))
     }
 
     /// Returns whether the lease from the last append of this term lasts.
@@ -383,13 +399,19 @@ impl ElectionTimer {
     }
 
     /// Returns whether this leader needs no heartbeats, because a majority agrees that the Raft group is idle.
-    pub(super) fn is_quiet(&self) -> bool {
-        self.is_quiet
+    pub(super) fn is_quiet(&self, now: Instant) -> bool {
+        let Some(others) = self.sleeping.resting_with() else { return self.is_quiet };
+        let agreeing = 1 + self.agreed.keys().filter(|node| self.agrees(**node, now)).count();
+        2 * agreeing > 1 + others
+    }
+
+    fn agrees(&self, node: NodeId, now: Instant) -> bool {
+        self.agreed_at(node).is_some_and(|at| now.duration_since(at) < AGREEMENT_VALID)
     }
 
     /// Returns when the last coalesced heartbeat was sent that a member agreed to.
     pub(super) fn agreed_at(&self, node: NodeId) -> Option<Instant> {
-        self.agreed.get(&node).copied()
+        Some(*self.agreed.get(&node)?).max(self.sleeping.pulsed_at(node))
     }
 }
 

@@ -51,8 +51,10 @@ impl Replica {
             return false;
         }
         let now = self.raft_group().timer.now();
+        let pulsed_at = self.raft_group().timer.lock().pulsed_at();
         let mut times = lock(&self.raft_group().readers.0);
         times.read_at = Some(now);
+        times.caught_up_at = times.caught_up_at.max(pulsed_at);
         is_within(times.caught_up_at, SERVED_FOR, now)
     }
 

@@ -13,14 +13,14 @@
 //! | files | |
 //! |---|---|
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
-//! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
+//! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor`, `elections` | further operations on a replica |
 //! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
 //! | `core_handle`, `core_store`, `inherited` | what one core sees of the requests and the log |
 //! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `frozen_state`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
-//! | `election_timer`, `replica_timer`, `campaigns`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
+//! | `election_timer`, `replica_timer`, `campaigns`, `coalesced_heartbeats`, `sleepers`, `voting` | when a replica campaigns, sends heartbeats or sleeps |
 //! | `damage`, `recovery`, `power_loss` | replicas that lack what they acknowledged |
 //! | `offline`, `seed` | the files of a replica that does not run |
 //! | `types`, `leader_id`, `config`, `runtime` | how openraft is configured |
@@ -38,6 +38,7 @@ mod core_store;
 mod damage;
 mod driver;
 mod election_timer;
+mod elections;
 mod fields;
 mod flush_hold;
 mod follower_reads;
@@ -67,6 +68,7 @@ mod replica_timer;
 mod room;
 mod runtime;
 pub mod seed;
+mod sleepers;
 mod state_machine;
 mod state_transfer;
 mod status;

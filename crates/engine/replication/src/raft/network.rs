@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 pub(crate) use self::client::{GroupNetwork, ReplicaClient};
 use super::catch_up::CatchUp;
 use super::checkpoint_memory::CheckpointMemory;
+use super::elections::Elections;
 use super::raft_groups::RaftGroups;
 use super::voting::Voting;
 use crate::clock::Clock;
@@ -33,6 +34,7 @@ pub struct PeerNetwork {
     catch_up: CatchUp,
     disk_gate: DiskGate,
     voting: Voting,
+    pub(super) elections: Elections,
     /// Set while the partitions leave their regular checkpoints to [`PeerNetwork::share_checkpoints`].
     pub(super) shares_checkpoints: Arc<AtomicBool>,
     pub(super) checkpoint_memory: CheckpointMemory,
@@ -56,6 +58,7 @@ impl PeerNetwork {
             catch_up: CatchUp::unlimited(),
             disk_gate,
             voting,
+            elections: Elections::default(),
             shares_checkpoints: Arc::default(),
             checkpoint_memory: CheckpointMemory::new(),
             maintenance_turns: Arc::new(Semaphore::new(MAINTAINED_REPLICAS_MAX)),

@@ -19,6 +19,7 @@ use super::inbox::{Inbox, Input};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
+use super::sleepers::Sleepers;
 use super::types::{Command, RaftEntry, Snapshot, TypeConfig, entry_id};
 use super::view::{SharedView, View};
 use super::wire::{AppendResponse, Reply, Request, SnapshotPart};
@@ -154,6 +155,10 @@ impl RaftGroup {
     }
 
     async fn append(&self, from: NodeId, append: AppendEntriesRequest<TypeConfig>) -> Result<Reply, String> {
+        // The heartbeats of a read barrier change nothing.
+        if !append.entries.is_empty() {
+            self.timer.wake();
+        }
         let term = Term::new(append.vote.leader_id.term);
         let sent = append.prev_log_id.iter().chain(append.entries.iter().map(|entry| &entry.log_id));
         self.check_history(from, sent.map(entry_id)).await?;
@@ -180,8 +185,8 @@ impl RaftGroup {
     }
 
     /// Handles its part of a coalesced heartbeat. Returns whether this replica agrees that the Raft group is idle.
-    pub(super) fn heartbeat_received(&self, from: NodeId, reported: IdleState) -> bool {
-        let agrees = self.timer.heartbeat_received(from, reported);
+    pub(super) fn heartbeat_received(&self, from: NodeId, reported: IdleState, sleepers: Option<&Sleepers>) -> bool {
+        let agrees = self.timer.heartbeat_received(from, reported, sleepers);
         if agrees {
             self.readers.caught_up(self.timer.now());
         }
@@ -242,7 +247,7 @@ impl RaftGroup {
     pub(super) fn leads_a_majority(&self) -> bool {
         let now = self.timer.now();
         let (is_leader, has_lease) = self.view.read(|view| (view.is_leader, view.has_lease(now)));
-        has_lease || (is_leader && self.timer.lock().is_quiet())
+        has_lease || (is_leader && self.timer.lock().is_quiet(now))
     }
 
     /// Returns whether candidates are refused. The core cannot judge that: it sees neither coalesced heartbeats nor what

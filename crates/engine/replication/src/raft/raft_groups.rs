@@ -10,10 +10,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
+use tokio::time::Instant;
 
 use super::coalesced_heartbeats;
 use super::inbox::Stopped;
 use super::raft_group::RaftGroup;
+use super::sleepers::Sleepers;
 use super::wire::{self, Received};
 use crate::peer::{Frame, RaftRequests};
 use crate::sync::{read, write};
@@ -23,6 +25,8 @@ struct Groups {
     all: BTreeMap<LogKey, SharedGroup>,
     /// Those that may have to campaign or send heartbeats.
     timed: BTreeMap<LogKey, SharedGroup>,
+    /// The followers that sleep, by the nodes of their leaders.
+    sleepers: BTreeMap<NodeId, Sleepers>,
 }
 
 impl Groups {
@@ -102,6 +106,26 @@ impl RaftGroups {
         };
     }
 
+    /// Stops visiting those of these Raft groups that still rest. A replica that wakes asks for visits afterwards.
+    pub(super) fn let_rest(&self, keys: &[LogKey], now: Instant) {
+        let mut groups = write(&self.0);
+        for key in keys {
+            if groups.timed.get(key).is_some_and(|group| group.timer.lock().is_resting(now)) {
+                groups.timed.remove(key);
+            }
+        }
+    }
+
+    pub(super) fn sleepers_behind(&self, leader: NodeId) -> Sleepers {
+        write(&self.0).sleepers.entry(leader).or_default().clone()
+    }
+
+    /// Visits the sleeping followers again whose leaders' nodes have fallen silent.
+    pub(super) fn watch_pulses(&self, now: Instant) {
+        let silent: Vec<LogKey> = read(&self.0).sleepers.values().flat_map(|list| list.take_silent(now)).collect();
+        silent.into_iter().for_each(|key| self.set_timed(key, true));
+    }
+
     pub(crate) fn downgrade(&self) -> WeakRaftGroups {
         WeakRaftGroups(Arc::downgrade(&self.0))
     }
@@ -123,8 +147,10 @@ impl RaftRequests for WeakRaftGroups {
         };
         let (key, request) = match wire::decode_request(body) {
             Ok(Received::Request(key, request)) => (key, request),
-            Ok(Received::Heartbeat(reported)) => {
-                let reply = wire::encode_reply(&coalesced_heartbeats::answer(&groups, from, &reported));
+            Ok(Received::Heartbeat(heartbeat)) => {
+                // Without a replica, nothing sleeps here that would need the time.
+                let now = read(&groups.0).all.values().next().map(|group| group.timer.now());
+                let reply = wire::encode_reply(&coalesced_heartbeats::answer(&groups, from, &heartbeat, now));
                 return Box::pin(std::future::ready(Ok(reply)));
             }
             Err(error) => {

@@ -97,11 +97,18 @@ impl Replica {
     /// Prepares a write: renews the lease of a leader that was quiet, because it would refuse the write otherwise.
     pub(super) async fn renew_lease(&self) {
         let timer = &self.raft_group().timer;
+        timer.wake();
         if timer.lock().begin_write(timer.now()) {
             // Without a majority, the leader refuses the write and reports it.
             let _ = self.read_barrier().await;
             timer.lock().lease_renewed();
         }
+    }
+
+    /// Notes that a client needs the leader. If there is none, this election goes before those of idle Raft groups.
+    pub fn note_wanted(&self) {
+        let timer = &self.raft_group().timer;
+        timer.lock().note_wanted(timer.now());
     }
 
     pub fn node(&self) -> NodeId {

@@ -8,12 +8,16 @@ use highwater_types::NodeId;
 use tokio::time::Instant;
 
 use super::election_timer::{Action, ElectionTimer, IdleState, Role};
+use super::raft_groups::WeakRaftGroups;
 use super::recovery::Recovery;
+use super::sleepers::Sleepers;
 use super::view::{PeerView, SharedView, View};
 use crate::clock::Clock;
 use crate::sync::lock;
 
 pub(super) struct ReplicaTimer {
+    key: LogKey,
+    groups: WeakRaftGroups,
     view: SharedView,
     clock: Clock,
     recovery: Recovery,
@@ -25,10 +29,10 @@ pub(super) struct ReplicaTimer {
 }
 
 impl ReplicaTimer {
-    pub(super) fn new(key: LogKey, view: SharedView, recovery: Recovery, clock: Clock) -> Self {
+    pub(super) fn new(key: LogKey, view: SharedView, recovery: Recovery, clock: Clock, groups: WeakRaftGroups) -> Self {
         let rotation = u64::from(crc32fast::hash(&key.to_bytes()));
         let seed = rotation ^ view.read(|view| view.node.get());
-        Self { view, clock, recovery, rotation, seed, timer: Mutex::default() }
+        Self { key, groups, view, clock, recovery, rotation, seed, timer: Mutex::default() }
     }
 
     /// Returns the timer itself.
@@ -41,15 +45,26 @@ impl ReplicaTimer {
         self.clock.instant()
     }
 
-    /// Handles a coalesced heartbeat. Returns whether this replica agrees that the Raft group is idle.
-    pub(super) fn heartbeat_received(&self, from: NodeId, reported: IdleState) -> bool {
+    /// Handles a coalesced heartbeat, and sleeps among the `sleepers` if the leader asks for that. Returns whether this
+    /// replica agrees.
+    pub(super) fn heartbeat_received(&self, from: NodeId, reported: IdleState, sleepers: Option<&Sleepers>) -> bool {
+        self.wake();
         let now = self.now();
         let role = self.role(now);
-        self.lock().heartbeat_received(&role, from, reported, now)
+        let mut timer = self.lock();
+        timer.heartbeat_received(&role, from, reported, now)
+            && sleepers.is_none_or(|list| timer.sleep_behind_leader(|| list.add(self.key, reported)))
     }
 
-    /// Returns the action that is due, and for a leader the state that the next coalesced heartbeat reports to the other
-    /// members.
+    /// Ends the sleep, if there is one.
+    pub(super) fn wake(&self) {
+        let has_slept = self.lock().wake();
+        if has_slept && let Some(groups) = self.groups.upgrade() {
+            groups.set_timed(self.key, true);
+        }
+    }
+
+    /// Returns the action that is due, and for an idle leader its state and the other members.
     pub(super) fn check(&self, now: Instant) -> (Action, Option<(IdleState, Vec<NodeId>)>) {
         let role = self.role(now);
         let mut timer = self.lock();

@@ -8,6 +8,7 @@ use highwater_types::{EntryId, LeaderEpoch, NodeId, Term};
 use tokio::sync::watch;
 
 use super::driver::End;
+use super::elections::OwnElections;
 use super::view::View;
 
 /// The leadership of a Raft group, as one of its replicas knows it.
@@ -50,6 +51,7 @@ pub(super) struct Supervisor {
     failure: watch::Sender<Option<ReplicaFailure>>,
     /// The entry that has to be applied before this node is ready in the term that it leads.
     barrier: Option<(Term, Option<EntryId>)>,
+    elections: OwnElections,
 }
 
 impl Supervisor {
@@ -57,8 +59,9 @@ impl Supervisor {
         group: String,
         leadership: watch::Sender<Leadership>,
         failure: watch::Sender<Option<ReplicaFailure>>,
+        elections: OwnElections,
     ) -> Self {
-        Self { group, leadership: Some(leadership), failure, barrier: None }
+        Self { group, leadership: Some(leadership), failure, barrier: None, elections }
     }
 
     /// Returns the name of the Raft group in messages.
@@ -77,8 +80,9 @@ impl Supervisor {
         }
         let serves_writes = self.barrier.is_some_and(|(_, last)| view.applied >= last);
         let seen = Leadership { leader: view.leader, term, epoch: term.into(), is_leader, serves_writes };
-        if let Some(leadership) = &self.leadership {
-            leadership.send_if_modified(|leadership| std::mem::replace(leadership, seen) != seen);
+        let Some(leadership) = &self.leadership else { return };
+        if leadership.send_if_modified(|leadership| std::mem::replace(leadership, seen) != seen) && serves_writes {
+            self.elections.note_won(term);
         }
     }
 

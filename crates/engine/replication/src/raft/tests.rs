@@ -15,6 +15,7 @@ mod network;
 mod replica;
 mod restored;
 mod rig;
+mod sleep;
 mod snapshot;
 mod steady;
 mod suite;

@@ -8,7 +8,7 @@
 //! | rest | payloads, one after the other |
 //!
 //! The head of a coalesced heartbeat has no key: it continues with the number of Raft groups in 4 bytes, and 20, 8, 8
-//! (key, term, last index) for each. A reply has the same form as a request, without the key.
+//! (key, term, last index) for each. A pulse has no key either, and then 64 digests of 4 bytes. A reply has the same form as a request, without the key.
 
 mod append;
 mod reply;
@@ -23,6 +23,7 @@ pub(crate) use self::reply::{AppendResponse, Reply, decode_reply, encode_reply};
 use super::codec;
 use super::election_timer::IdleState;
 use super::fields::{put_id, put_vote, read_id, read_vote};
+use super::sleepers::{BUCKETS, Digests};
 use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote, entry_id, log_id};
 use crate::peer::{Frame, FrameReader, FrameWriter, Malformed};
 
@@ -33,6 +34,9 @@ const VERSION: u8 = 1;
 
 /// The kind of a coalesced heartbeat.
 const HEARTBEAT: u8 = 6;
+/// The kinds of one that asks to sleep, and of a pulse. From feature level 26 on.
+const SLEEP: u8 = 10;
+const PULSE: u8 = 11;
 /// The encoded length of one Raft group in a coalesced heartbeat.
 const IDLE_STATE_BYTES: usize = 36;
 
@@ -92,13 +96,43 @@ pub(crate) enum WireError {
 pub(crate) enum Received {
     /// A request to the replica of this Raft group.
     Request(LogKey, Request),
-    /// A coalesced heartbeat: the idle Raft groups that the sender leads.
-    Heartbeat(Vec<(LogKey, IdleState)>),
+    Heartbeat(Heartbeat),
+}
+
+/// A message about many Raft groups that the sender leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Heartbeat {
+    /// These groups are idle.
+    Idle(Vec<(LogKey, IdleState)>),
+    /// These groups are idle, and are to sleep.
+    Sleep(Vec<(LogKey, IdleState)>),
+    /// The groups with these digests sleep.
+    Pulse(Box<Digests>),
 }
 
 /// Encodes a coalesced heartbeat.
-pub(crate) fn encode_heartbeat(groups: &[(LogKey, IdleState)]) -> Frame {
-    let mut head = begin(HEARTBEAT);
+pub(crate) fn encode_heartbeat(heartbeat: &Heartbeat) -> Frame {
+    match heartbeat {
+        Heartbeat::Idle(groups) => encode_idle(HEARTBEAT, groups),
+        Heartbeat::Sleep(groups) => encode_idle(SLEEP, groups),
+        Heartbeat::Pulse(digests) => {
+            let mut head = begin(PULSE);
+            digests.iter().for_each(|digest| head.put_u32(*digest));
+            seal(head, Vec::new())
+        }
+    }
+}
+
+fn read_pulse(head: &mut FrameReader) -> Result<Box<Digests>, Malformed> {
+    let mut digests = Box::new([0; BUCKETS]);
+    for digest in digests.iter_mut() {
+        *digest = head.u32()?;
+    }
+    Ok(digests)
+}
+
+fn encode_idle(kind: u8, groups: &[(LogKey, IdleState)]) -> Frame {
+    let mut head = begin(kind);
     head.put_count(groups.len());
     for (key, idle) in groups {
         head.put_slice(&key.to_bytes());
@@ -158,7 +192,9 @@ pub(crate) fn encode_request(key: LogKey, request: &Request) -> Frame {
 pub(crate) fn decode_request(frame: Frame) -> Result<Received, WireError> {
     let (mut head, mut payloads) = open("request", frame)?;
     let received = match head.u8()? {
-        HEARTBEAT => Received::Heartbeat(read_heartbeat(&mut head)?),
+        HEARTBEAT => Received::Heartbeat(Heartbeat::Idle(read_heartbeat(&mut head)?)),
+        SLEEP => Received::Heartbeat(Heartbeat::Sleep(read_heartbeat(&mut head)?)),
+        PULSE => Received::Heartbeat(Heartbeat::Pulse(read_pulse(&mut head)?)),
         kind => {
             let key = LogKey::from_bytes(head.array()?);
             Received::Request(key, read_request(kind, &mut head, &mut payloads)?)

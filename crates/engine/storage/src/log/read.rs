@@ -321,6 +321,12 @@ impl Log {
         place.and_then(|place| view.segments.get(place)).is_some_and(|segment| view.is_cold(segment, from))
     }
 
+    /// Returns whether an entry lies before the two newest segments, so that reading it may have to wait for the disk.
+    pub fn is_old(&self, index: LogIndex) -> bool {
+        let view = self.inner.view();
+        view.holder_of_index(index).is_some_and(|place| place + 2 < view.segments.len())
+    }
+
     /// Reads the data into memory that a read of `bytes` at `from` will access. Waits for the disk, so it must not run
     /// on a thread that must not block.
     pub fn populate(&self, from: Offset, bytes: usize) {

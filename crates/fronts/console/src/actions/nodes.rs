@@ -74,7 +74,9 @@ impl Action for MovePartition {
             .unwrap_or_default();
         let unknown = || Problem::invalid(format!("topic '{}' has no partition {}", self.topic, self.partition));
         let from = topic.partitions.get(self.partition as usize).ok_or_else(unknown)?.replicas.clone();
-        let body = moves(&[v1::PlannedMove { topic: topic.name, partition: self.partition, from, to: self.nodes()? }]);
+        let to = self.nodes()?;
+        let body =
+            moves(&[v1::PlannedMove { topic: topic.name, partition: self.partition, from, to, ..Default::default() }]);
         Ok(Some(Preview { order: "Move the partition".to_owned(), body }))
     }
 

@@ -8,7 +8,7 @@ use highwater_types::{FeatureLevel, NodeId, limits};
 use crate::assignment::{Assignment, count, list};
 use crate::command::{CommandError, Context};
 use crate::image::MetadataImage;
-use crate::placement::Place;
+use crate::node::NodeState;
 use crate::settings::majority;
 
 /// Returns the assignments of the partitions with these numbers, each of which has to have `replicas` nodes.
@@ -23,13 +23,14 @@ pub(super) fn place(
     if chosen.len() != partitions.len() {
         return Err(CommandError::AssignmentCount { added: partitions.end - partitions.start, named: chosen.len() });
     }
-    let (mut held, per_node_max) = (BTreeMap::new(), context.policy.replicas_per_node_max);
+    let mut held = BTreeMap::new();
     for (partition, nodes) in partitions.zip(chosen) {
         let invalid = |reason| CommandError::InvalidAssignment { partition, named: list(nodes), reason };
         check(image, nodes, replicas).map_err(invalid)?;
         for &node in nodes {
             let held = held.entry(node).or_insert_with(|| image.holdings().of(node).replicas);
             *held += 1;
+            let per_node_max = image.member(node).map_or(0, |member| member.replicas_max(&context.policy));
             if *held > per_node_max {
                 return Err(invalid(format!("node {node} would exceed its maximum of {per_node_max} replicas")));
             }
@@ -53,8 +54,10 @@ fn check(image: &MetadataImage, nodes: &[NodeId], replicas: u32) -> Result<(), S
     let mut alive = 0;
     for &node in nodes {
         let member = image.member(node).ok_or_else(|| CommandError::UnknownNode { node }.to_string())?;
-        let place = Place::of(member).ok_or_else(|| format!("node {node} is being decommissioned"))?;
-        alive += u32::from(place.is_alive);
+        if member.state == NodeState::Decommissioning {
+            return Err(format!("node {node} is being decommissioned"));
+        }
+        alive += u32::from(!member.is_fenced);
     }
     match alive >= majority(replicas) {
         true => Ok(()),

@@ -130,8 +130,8 @@ fn check_may_take(
         NodeState::Active if member.is_fenced => return not_ready("does not answer"),
         NodeState::Active => {}
     }
-    let per_node_max = policy.replicas_per_node_max;
-    match image.partitions().filter(|(_, _, other)| other.holds(node)).count() < per_node_max {
+    let per_node_max = member.replicas_max(policy);
+    match image.replica_count(node) < per_node_max {
         true => Ok(()),
         false => Err(CommandError::NodeFull { node, per_node_max }),
     }

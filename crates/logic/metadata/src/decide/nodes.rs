@@ -1,13 +1,26 @@
 //! Decisions about nodes: registration, wanted state, fencing, and removal.
 
-use highwater_types::{NodeId, limits};
+use highwater_types::{ClusterId, FeatureLevel, NodeId, limits};
 
 use super::topology::lost_with;
 use super::{done, unchanged};
 use crate::command::{CommandError, Decision, JoinNode, Reply};
 use crate::image::MetadataImage;
-use crate::node::{Member, NodeRegistration, NodeState};
+use crate::node::{Member, NodeRegistration, NodeState, Standing};
 use crate::record::MetadataRecord;
+
+/// Returns the records that form a cluster.
+pub(super) fn formation(cluster: ClusterId, nodes: &[NodeRegistration], level: FeatureLevel) -> Vec<MetadataRecord> {
+    let mut records = vec![MetadataRecord::ClusterFormed { cluster }];
+    if level > FeatureLevel::ZERO {
+        records.push(MetadataRecord::FeatureLevelRaised { level });
+    }
+    records.extend(nodes.iter().map(|node| MetadataRecord::NodeRegistered(node.at_level(level))));
+    if level >= FeatureLevel::AUTOPILOT {
+        records.push(MetadataRecord::AutopilotSet { is_on: true });
+    }
+    records
+}
 
 pub(super) fn register(image: &MetadataImage, node: &NodeRegistration) -> Result<Decision, CommandError> {
     let known = member(image, node.node)?;
@@ -46,6 +59,9 @@ pub(super) fn join(image: &MetadataImage, command: &JoinNode) -> Result<Decision
     }
     if known.is_none() {
         records.push(MetadataRecord::NodeFenced { node });
+    }
+    if known.is_none() && image.feature_level() >= FeatureLevel::AUTOPILOT {
+        records.push(MetadataRecord::NodeStandingSet { node, standing: Standing::New });
     }
     Ok(Decision { records, reply: Reply::Node { node } })
 }
@@ -86,7 +102,12 @@ pub(super) fn replace(image: &MetadataImage, node: NodeId, by: NodeId) -> Result
 }
 
 pub(super) fn set_fenced(image: &MetadataImage, node: NodeId, is_fenced: bool) -> Result<Decision, CommandError> {
-    match (member(image, node)?.is_fenced, is_fenced) {
+    let known = member(image, node)?;
+    match (known.is_fenced, is_fenced) {
+        (true, false) if known.standing == Standing::Lost => done(vec![
+            MetadataRecord::NodeUnfenced { node },
+            MetadataRecord::NodeStandingSet { node, standing: Standing::New },
+        ]),
         (false, true) => done(lost_with(image, node).chain([MetadataRecord::NodeFenced { node }]).collect()),
         (true, false) => done(vec![MetadataRecord::NodeUnfenced { node }]),
         _ => unchanged(),
@@ -101,7 +122,7 @@ pub(super) fn remove(image: &MetadataImage, node: NodeId) -> Result<Decision, Co
     if image.members().len() == 1 {
         return Err(CommandError::LastNode { node });
     }
-    let replicas = image.partitions().filter(|(_, _, assignment)| assignment.holds(node)).count();
+    let replicas = image.replica_count(node);
     if replicas > 0 {
         return Err(CommandError::NodeHoldsReplicas { node, replicas });
     }

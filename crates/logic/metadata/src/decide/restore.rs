@@ -5,6 +5,7 @@ use std::sync::Arc;
 use highwater_types::TopicId;
 
 use super::{done, topics, unchanged};
+use crate::node::NodeRegistration;
 use crate::{
     CommandError, Context, Decision, MetadataImage, MetadataRecord, Origin, Remains, RemainsCommand, Reply, Setting,
     Topic,
@@ -67,6 +68,9 @@ pub(super) fn form(
     // The restore has checked the limit. A refusal here would leave the cluster unformed.
     context.policy.replicas_per_node_max = usize::MAX;
     records.iter().for_each(|record| formed.replay(record));
+    for node in formed.nodes().cloned().collect::<Vec<_>>() {
+        formed.replay(&MetadataRecord::NodeRegistered(NodeRegistration { replicas_max: None, ..node }));
+    }
     for topic in image.topics() {
         let record = MetadataRecord::TopicCreated(placed(&formed, Topic::clone(topic), &context)?);
         formed.replay(&record);
@@ -77,7 +81,9 @@ pub(super) fn form(
 
 /// Gives a restored topic its nodes, and no more replicas than there are nodes.
 fn placed(image: &MetadataImage, mut topic: Topic, context: &Context) -> Result<Topic, CommandError> {
-    topic.replicas = topic.replicas.min(topics::places(image).count().try_into().unwrap_or(u32::MAX));
+    let wanted = topic.wanted_replicas.unwrap_or(topic.replicas);
+    topic.replicas = topic.replicas.min(topics::staying_count(image));
+    topic.wanted_replicas = topics::still_wanted(image, wanted, topic.replicas);
     if topics::check_in_sync(&topic.settings, topic.replicas).is_err() {
         topic.settings.unset(Setting::MinInsyncReplicas);
     }

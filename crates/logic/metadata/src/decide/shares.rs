@@ -21,8 +21,8 @@ pub(super) fn check(before: &MetadataImage, records: &[MetadataRecord], context:
     }
     let mut after = before.clone();
     records.iter().for_each(|record| after.replay(record));
-    let per_node_max = context.policy.replicas_per_node_max;
-    let total = per_node_max.saturating_mul(after.members().len());
+    let per_node_max = after.members().map(|member| member.replicas_max(&context.policy)).min().unwrap_or(0);
+    let total = replicas_max(&after, context);
     for topic in changed.filter_map(|id| after.topic_by_id(id)) {
         if !fits(topic, before, &after, context) {
             return Err(CommandError::ReplicaShare { holder: topic.holder(), per_node_max });
@@ -60,14 +60,20 @@ const fn adds_to_definitions(record: &MetadataRecord) -> bool {
 fn fits(topic: &Topic, before: &MetadataImage, after: &MetadataImage, context: &Context) -> bool {
     // Otherwise each topic of another holder that the sender may enlarge would give it one more share.
     let sender = context.user.as_ref().filter(|_| context.user != topic.creator);
-    let (besides, per_node_max) =
-        (sender.map(|user| after.holdings_of(user)).unwrap_or_default(), context.policy.replicas_per_node_max);
+    let besides = sender.map(|user| after.holdings_of(user)).unwrap_or_default();
     let (had, has) = (before.holdings_with(topic), after.holdings_with(topic));
     let fits = |count: &dyn Fn(&Holdings) -> usize, total| {
         count(&has) <= count(&had) || may_hold(count(&has) + count(&besides), count(after.holdings()), total)
     };
-    fits(&|held| held.wanted, per_node_max.saturating_mul(after.members().len()))
-        && after.members().all(|member| fits(&|held| held.of(member.node()).replicas, per_node_max))
+    fits(&|held| held.wanted, replicas_max(after, context))
+        && after
+            .members()
+            .all(|member| fits(&|held| held.of(member.node()).replicas, member.replicas_max(&context.policy)))
+}
+
+/// Returns the most replicas of all nodes together.
+fn replicas_max(image: &MetadataImage, context: &Context) -> usize {
+    image.members().map(|member| member.replicas_max(&context.policy)).fold(0, usize::saturating_add)
 }
 
 /// Leaves out moves, which only those can ask for who may alter the cluster.

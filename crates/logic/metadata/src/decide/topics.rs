@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_types::{NodeId, PartitionId, TopicName, limits};
+use highwater_types::{FeatureLevel, NodeId, PartitionId, TopicId, TopicName, limits};
 
 use super::{done, manual, shares, unchanged};
 use crate::assignment::{Assignment, count};
 use crate::command::{AlterTopic, CommandError, Context, CreateTopic, Decision, Reply};
 use crate::image::MetadataImage;
+use crate::node::NodeState;
 use crate::placement::{Place, Placement, PlacementError};
 use crate::record::MetadataRecord;
 use crate::settings::{Setting, SettingError, TopicSettings, majority};
@@ -34,9 +35,11 @@ pub(super) fn create(
     check_partition_count(partitions)?;
     let replicas = match (command.replicas, chosen) {
         (0, Some([first, ..])) => count(first),
-        (0, _) => places(image).count().try_into().unwrap_or(u32::MAX).min(context.policy.replicas_default),
+        (0, _) => staying_count(image).min(context.policy.replicas_default),
         (asked, _) => asked,
     };
+    let takes_default = command.replicas == 0 && chosen.is_none() && !crate::is_internal(&command.name);
+    let wanted = if takes_default { context.policy.replicas_default } else { replicas };
     context.require(image, level_of(&command.name), format!("the topic name '{}'", command.name))?;
     check_known(&command.settings, image, context)?;
     let settings = with_changes(TopicSettings::default(), &command.settings, &[])?;
@@ -55,6 +58,7 @@ pub(super) fn create(
         origin: None,
         mirrored: None,
         creator: shares::creator(image, context),
+        wanted_replicas: still_wanted(image, wanted, replicas),
     };
     super::streams::check(None, &topic)?;
     let mut records = vec![MetadataRecord::TopicCreated(topic.clone())];
@@ -110,15 +114,29 @@ pub(super) fn set_replicas(image: &MetadataImage, name: &TopicName, replicas: u3
     if replicas == 0 || replicas > limits::REPLICAS_MAX {
         return Err(CommandError::InvalidReplicas { asked: replicas });
     }
-    let nodes = places(image).count();
+    let nodes = staying_count(image) as usize;
     if usize::try_from(replicas).unwrap_or(usize::MAX) > nodes {
         return Err(PlacementError::TooFewNodes { replicas, nodes }.into());
     }
     check_in_sync(&topic.settings, replicas)?;
-    match topic.replicas == replicas && !topic.partitions.iter().any(|held| held.has_own_count) {
+    let has_other_counts = topic.wanted_replicas.is_some() || topic.partitions.iter().any(|held| held.has_own_count);
+    match topic.replicas == replicas && !has_other_counts {
         true => unchanged(),
         false => done(vec![MetadataRecord::TopicReplicasSet { topic: topic.id, replicas }]),
     }
+}
+
+pub(super) fn grow_replicas(image: &MetadataImage, topic: TopicId) -> Result<Decision, CommandError> {
+    match image.topic_by_id(topic).and_then(|topic| crate::plan::grown_replicas(image, topic)) {
+        Some(replicas) => done(vec![MetadataRecord::TopicReplicasGrown { topic, replicas }]),
+        None => unchanged(),
+    }
+}
+
+/// Returns the number of replicas that a new topic is to get when the cluster has grown.
+pub(super) fn still_wanted(image: &MetadataImage, wanted: u32, replicas: u32) -> Option<u32> {
+    let can_grow = image.feature_level() >= FeatureLevel::AUTOPILOT;
+    (can_grow && replicas < wanted).then_some(wanted.min(limits::REPLICAS_MAX))
 }
 
 /// Places the partitions that a topic lacks to the requested number.
@@ -144,9 +162,10 @@ fn more_partitions(
     }
 }
 
-/// Returns the nodes that may get replicas.
-pub(super) fn places(image: &MetadataImage) -> impl Iterator<Item = Place> {
-    image.members().filter_map(Place::of)
+/// Returns the number of nodes that may get replicas.
+pub(super) fn staying_count(image: &MetadataImage) -> u32 {
+    let staying = image.members().filter(|member| member.state != NodeState::Decommissioning);
+    u32::try_from(staying.count()).unwrap_or(u32::MAX)
 }
 
 pub(super) fn existing<'a>(image: &'a MetadataImage, name: &TopicName) -> Result<&'a Arc<Topic>, CommandError> {
@@ -159,7 +178,7 @@ fn check_partition_count(asked: u32) -> Result<(), CommandError> {
 
 /// Creates a placement that knows the current replicas of all nodes; `own` is the topic that grows.
 pub(super) fn place(image: &MetadataImage, own: Option<&Topic>, context: &Context) -> Placement {
-    let mut placement = Placement::new(places(image), context.policy.replicas_per_node_max, context.seed);
+    let mut placement = Placement::new(image.members().filter_map(|member| Place::of(member, context)), context.seed);
     let mut others = image.holdings().clone();
     if let Some(own) = own {
         others.remove(own);

@@ -248,8 +248,8 @@ fn create_topic(
     ];
     let settings = own.into_iter().chain(stream_settings(TopicOptions { segment_bytes, ..options }));
     let settings = settings.filter_map(|(setting, value)| Some((setting.to_string(), value?))).collect();
-    let replicas = options.replicas.unwrap_or(0).min(topics::places(image).count() as u64);
-    let replicas = u32::try_from(replicas).unwrap_or(u32::MAX);
+    let wanted = u32::try_from(options.replicas.unwrap_or(0)).unwrap_or(u32::MAX);
+    let replicas = wanted.min(topics::staying_count(image));
     let created = match replicas {
         asked if asked > limits::REPLICAS_MAX => Err(CommandError::InvalidReplicas { asked }),
         _ => topics::create(
@@ -259,7 +259,13 @@ fn create_topic(
             context,
         ),
     };
-    created.map(|decision| decision.records).map_err(|error| match error {
+    let with_wanted = |mut decision: Decision| {
+        if let Some(MetadataRecord::TopicCreated(topic)) = decision.records.first_mut() {
+            topic.wanted_replicas = topics::still_wanted(image, wanted, topic.replicas).or(topic.wanted_replicas);
+        }
+        decision.records
+    };
+    created.map(with_wanted).map_err(|error| match error {
         CommandError::Placement(PlacementError::TooFewAlive { .. }) => {
             not_declared(RefusalKind::Unavailable, queue, error)
         }

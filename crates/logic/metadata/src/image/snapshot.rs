@@ -12,7 +12,7 @@ use highwater_types::{
 use super::MetadataImage;
 use crate::access_key::AccessKey;
 use crate::group_config::GroupOverrides;
-use crate::node::{Member, NodeRegistration, NodeState};
+use crate::node::{Member, NodeRegistration, NodeState, Standing};
 use crate::quota::{Limits, Quota};
 use crate::record::{self, DecodeError, MetadataRecord};
 use crate::sqs::{SigningKey, SqsQueue};
@@ -28,10 +28,11 @@ struct Snapshot {
     nodes: Vec<NodeRegistration>,
     topics: Vec<Arc<Topic>>,
     remains: Vec<crate::Remains>,
-    /// The nodes that are not active, are fenced, or have a successor.
+    /// The nodes that are not active, are fenced, have a successor, or are not settled.
     statuses: Vec<NodeStatus>,
     removed: BTreeMap<NodeId, NodeUuid>,
     is_balancing: bool,
+    has_autopilot: bool,
     feature_level: FeatureLevel,
     users: Vec<Arc<User>>,
     node_secret: Bytes,
@@ -55,7 +56,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
-        group_creators = 26, signing_key = 27, mirrors = 28, permissions = 29,
+        group_creators = 26, signing_key = 27, mirrors = 28, permissions = 29, has_autopilot = 30,
     }
 }
 
@@ -64,9 +65,10 @@ struct NodeStatus {
     state: NodeState,
     is_fenced: bool,
     successor: Option<NodeId>,
+    standing: Standing,
 }
 
-message! { NodeStatus { node = 1, state = 2, is_fenced = 3, successor = 4 } }
+message! { NodeStatus { node = 1, state = 2, is_fenced = 3, successor = 4, standing = 5 } }
 
 impl MetadataImage {
     /// Encodes the image.
@@ -81,6 +83,7 @@ impl MetadataImage {
             statuses: self.members().filter_map(status).collect(),
             removed: self.removed().collect(),
             is_balancing: self.is_balancing,
+            has_autopilot: self.has_autopilot,
             feature_level: self.feature_level,
             users: self.users().cloned().collect(),
             node_secret: self.node_secret.clone(),
@@ -114,6 +117,7 @@ impl MetadataImage {
             removed: Arc::new(snapshot.removed),
             producer_id_next: snapshot.producer_id_next,
             is_balancing: snapshot.is_balancing,
+            has_autopilot: snapshot.has_autopilot,
             feature_level: snapshot.feature_level,
             has_admin: snapshot.users.iter().any(|user| user.is_admin),
             users: Arc::new(snapshot.users.into_iter().map(|user| (user.name.clone(), user)).collect()),
@@ -134,9 +138,12 @@ impl MetadataImage {
         for node in snapshot.nodes {
             image.replay(&MetadataRecord::NodeRegistered(node));
         }
-        for NodeStatus { node, state, is_fenced, successor } in snapshot.statuses {
+        for NodeStatus { node, state, is_fenced, successor, standing } in snapshot.statuses {
             image.change_node(node, |member| {
-                (member.state, member.is_fenced, member.successor) = (state, is_fenced, successor);
+                member.state = state;
+                member.is_fenced = is_fenced;
+                member.successor = successor;
+                member.standing = standing;
             });
         }
         for topic in snapshot.topics {
@@ -154,7 +161,7 @@ fn quota((entity, limits): (&QuotaEntity, &Limits)) -> Quota {
 }
 
 fn status(member: &Member) -> Option<NodeStatus> {
-    let Member { state, is_fenced, successor, .. } = *member;
-    let is_plain = state == NodeState::Active && !is_fenced && successor.is_none();
-    (!is_plain).then(|| NodeStatus { node: member.node(), state, is_fenced, successor })
+    let Member { state, is_fenced, successor, standing, .. } = *member;
+    let is_plain = state == NodeState::Active && !is_fenced && successor.is_none() && standing == Standing::Settled;
+    (!is_plain).then(|| NodeStatus { node: member.node(), state, is_fenced, successor, standing })
 }

@@ -98,7 +98,7 @@ fn context(step: usize) -> Context {
     let topic_id = TopicId::new(Uuid::from_u128(step as u128 + 1));
     let policy = Policy { replicas_per_node_max: 30, ..Policy::default() };
     let (now, levels) = (Timestamp::from_ms(1_000), BTreeMap::new());
-    Context { now, topic_id, seed: step as u64, policy, levels, user: None }
+    Context { now, topic_id, seed: step as u64, policy, levels, disks: Default::default(), user: None }
 }
 
 /// Checks the image after a command was replayed.

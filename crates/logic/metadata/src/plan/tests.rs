@@ -1,6 +1,8 @@
 //! Carries out plans on random clusters until they are empty, and checks the resulting state.
 
+mod autopilot;
 mod racks;
+mod scale;
 
 use std::collections::BTreeMap;
 
@@ -13,12 +15,13 @@ use crate::command::{Context, CreateTopic};
 use crate::decide::decide;
 use crate::node::NodeRegistration;
 
-const LIMITS: PlanLimits = PlanLimits { moves_max: 5, moves_per_node_max: 2 };
+const LIMITS: PlanLimits = PlanLimits { moves_max: 5, moves_per_node_max: 2, steps_max: 64 };
 
 /// A cluster without a log.
 struct Cluster {
     image: MetadataImage,
     step: u64,
+    survey: Survey,
 }
 
 impl Cluster {
@@ -28,7 +31,7 @@ impl Cluster {
             rack: rack(number),
             ..NodeRegistration::new(NodeId::new(number), NodeUuid::new(Uuid::from_u128(number.into())))
         };
-        let mut cluster = Self { image: MetadataImage::default(), step: 0 };
+        let mut cluster = Self { image: MetadataImage::default(), step: 0, survey: Survey::default() };
         let (cluster_id, nodes) = (ClusterId::new(Uuid::from_u128(1)), (1..=nodes).map(node).collect());
         let feature_level = FeatureLevel::NEWEST;
         cluster.run(&Command::FormCluster { cluster: cluster_id, nodes, feature_level });
@@ -40,7 +43,7 @@ impl Cluster {
         let topic_id = TopicId::new(Uuid::from_u128(self.step.into()));
         let policy = Policy { replicas_per_node_max: 1_000, ..Policy::default() };
         let (now, levels) = (Timestamp::from_ms(0), BTreeMap::new());
-        let context = Context { now, topic_id, seed: self.step, policy, levels, user: None };
+        let context = Context { now, topic_id, seed: self.step, policy, levels, disks: Default::default(), user: None };
         let decision = decide(&self.image, command, &context);
         let decision = decision.unwrap_or_else(|error| panic!("{command:?} was refused: {error}"));
         self.image.replay_entry(LogIndex::new(self.step), &decision.records);
@@ -53,15 +56,19 @@ impl Cluster {
     }
 
     fn plan(&self) -> Vec<Command> {
-        let policy = Policy { replicas_per_node_max: 1_000, ..Policy::default() };
-        next_steps(&self.image, &BTreeSet::from([NodeId::new(1)]), &policy, &LIMITS)
+        self.plan_within(&LIMITS).into_iter().map(|step| step.command).collect()
     }
 
-    /// Returns whether no chain of hand-overs, each to a node with a replica, moves leadership from a node to one that
-    /// leads at least two fewer. Equal numbers cannot always be reached: a partition with one replica is led where it
+    fn plan_within(&self, limits: &PlanLimits) -> Vec<Step> {
+        let policy = Policy { replicas_per_node_max: 1_000, ..Policy::default() };
+        next_steps(&self.image, &BTreeSet::from([NodeId::new(1)]), &policy, limits, &self.survey)
+    }
+
+    /// Returns whether no chain of hand-overs, each to a node with a replica, moves leadership of a topic from a node to one
+    /// that leads at least two fewer. Equal numbers cannot always be reached: a partition with one replica is led where it
     /// is.
-    fn leaders_are_as_even_as_replicas_allow(&self) -> bool {
-        let all: Vec<Vec<NodeId>> = self.image.partitions().map(|(_, _, held)| held.replicas.clone()).collect();
+    fn leaders_are_as_even_as_replicas_allow(&self, topic: &Topic) -> bool {
+        let all: Vec<Vec<NodeId>> = topic.partitions.iter().map(|held| held.replicas.clone()).collect();
         let leads = |node: NodeId| all.iter().filter(|replicas| replicas.first() == Some(&node)).count();
         self.image.nodes().all(|from| {
             let mut reached = BTreeSet::from([from.node]);
@@ -111,8 +118,14 @@ impl Cluster {
     }
 
     fn count(&self, of: impl Fn(&crate::Assignment, NodeId) -> bool) -> Vec<usize> {
-        let nodes = self.image.members().filter(|member| member.is_ready()).map(crate::Member::node);
+        let nodes = self.image.members().filter(|member| member.is_ready()).map(Member::node);
         nodes.map(|node| self.image.partitions().filter(|(_, _, held)| of(held, node)).count()).collect()
+    }
+
+    /// Returns the number of replicas that each node has of a topic.
+    fn replicas_of(&self, topic: &Topic) -> Vec<usize> {
+        let on = |node: NodeId| topic.partitions.iter().filter(|held| held.holds(node)).count();
+        self.image.nodes().map(|node| on(node.node)).collect()
     }
 
     fn racks(&self) -> usize {
@@ -190,7 +203,10 @@ proptest! {
         prop_assert!(cluster.racks() >= racks_before);
         if racks == 0 {
             prop_assert!(spread(&cluster.count(|held, node| held.holds(node))) <= 1);
-            prop_assert!(cluster.leaders_are_as_even_as_replicas_allow());
+            for topic in cluster.image.topics() {
+                prop_assert!(spread(&cluster.replicas_of(topic)) <= 1, "{:?}", topic);
+                prop_assert!(cluster.leaders_are_as_even_as_replicas_allow(topic));
+            }
         }
         cluster.run(&Command::SetBalancing { is_on: true });
         prop_assert_eq!(cluster.settle(), 0, "a balanced cluster does not change");
@@ -221,7 +237,7 @@ fn a_move_to_a_node_that_leaves_is_taken_back() {
     let mut cluster = Cluster::new(5, 0);
     cluster.create("a", 1, 3);
     let (partition, _, held) = cluster.image.partitions().next().unwrap();
-    let added = cluster.image.members().map(crate::Member::node).find(|node| !held.holds(*node)).unwrap();
+    let added = cluster.image.members().map(Member::node).find(|node| !held.holds(*node)).unwrap();
     let (from, mut target) = (held.replicas.clone(), held.replicas.clone());
     target[2] = added;
     cluster.run(&Command::MoveReplicas { partition, target });
@@ -250,15 +266,13 @@ fn leaders_are_evened_out_by_way_of_others() {
         let assignment = crate::Assignment::new(order.map(NodeId::new).to_vec());
         cluster.image.replay(&crate::MetadataRecord::PartitionAssigned { partition: *partition, assignment });
     }
-    let image = &cluster.image;
-    let mut plan = Plan::new(image, &Policy::default(), &LIMITS);
-    balance::balance_leaders(&mut plan);
-    let Some([Command::PreferLeader { node: first, .. }, Command::PreferLeader { node: second, .. }]) =
-        plan.steps.first_chunk()
-    else {
-        panic!("{:?}", plan.steps)
+    let mut plan = Plan::new(&cluster.image, &Policy::default(), &LIMITS, &cluster.survey);
+    balance::leadership::steps(&mut plan);
+    let steps: Vec<Command> = plan.steps.into_iter().map(|step| step.command).collect();
+    let [Command::PreferLeader { node: first, .. }, Command::PreferLeader { node: second, .. }] = &steps[..] else {
+        panic!("{steps:?}")
     };
-    assert_eq!((BTreeSet::from([*first, *second]), plan.steps.len()), (BTreeSet::from([node(2), node(3)]), 2));
+    assert_eq!((BTreeSet::from([*first, *second]), steps.len()), (BTreeSet::from([node(2), node(3)]), 2));
 }
 
 #[test]

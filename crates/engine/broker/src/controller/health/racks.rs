@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use highwater_metadata::plan::poorly_spread;
+use highwater_metadata::plan::{Survey, poorly_spread};
 use highwater_metadata::{MetadataImage, Policy};
 use highwater_types::NodeId;
 
 use super::{Checks, Problem, Warning, node_list};
 
 /// Returns the partitions that balancing would spread better over racks, each as a warning.
-pub fn problems_of_racks(image: &MetadataImage, policy: &Policy) -> Vec<Problem> {
+pub fn problems_of_racks(image: &MetadataImage, policy: &Policy, survey: &Survey) -> Vec<Problem> {
     let no_reports = BTreeMap::new();
     let mut checks = Checks::new(image, &no_reports, None);
-    for (id, better) in poorly_spread(image, policy) {
+    for (id, better) in poorly_spread(image, policy, survey) {
         let Some((topic, assignment)) = image.topic_by_id(id.topic).zip(image.assignment(id)) else { continue };
         let (now, possible) = (racks(image, &assignment.replicas), racks(image, &better));
         let text = format!(

@@ -28,6 +28,7 @@ pub(super) fn image() -> MetadataImage {
         settings: TopicSettings::default(),
         origin: None,
         mirrored: None,
+        wanted_replicas: None,
         creator: None,
     }));
     image
@@ -239,9 +240,11 @@ fn replicas_that_need_not_share_a_rack_are_warned_of() {
         image.replay(&MetadataRecord::NodeRegistered(NodeRegistration { rack: rack.to_owned(), ..known }));
     };
     [(1, "a"), (2, "b"), (3, "b")].into_iter().for_each(|(number, rack)| register(&mut image, number, rack));
-    assert_eq!(problems_of_racks(&image, &policy), [], "there is no third rack");
+    assert_eq!(problems_of_racks(&image, &policy, &Default::default()), [], "there is no third rack");
     register(&mut image, 4, "c");
-    let [problem] = &problems_of_racks(&image, &policy)[..] else { panic!("one problem is expected") };
+    let [problem] = &problems_of_racks(&image, &policy, &Default::default())[..] else {
+        panic!("one problem is expected")
+    };
     assert_eq!((problem.severity, problem.kind), (Warning, "rack-shared"));
     let text = "partition 0 of topic 'orders' has replicas that share a rack: nodes [1,2,3] are in racks [a,b,b], and \
                 [a,b,c] is possible";

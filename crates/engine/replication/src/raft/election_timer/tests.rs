@@ -26,7 +26,7 @@ fn quiet(start: Instant) -> (ElectionTimer, Instant) {
     let now = after(start, 1_000);
     OTHERS.into_iter().for_each(|node| timer.heartbeat_answered(node, IDLE, now, true));
     assert_eq!(timer.check(&leads(Some(IDLE)), now, 0), Action::Nothing);
-    assert!(timer.is_quiet());
+    assert!(timer.is_quiet(start));
     (timer, now)
 }
 
@@ -51,10 +51,10 @@ async fn a_leader_is_quiet_once_a_majority_agrees_and_only_as_long_as_it_does() 
     let calm = after(start, 1_000);
     assert_eq!(timer.check(&leads(Some(IDLE)), calm, 0), Action::Heartbeat);
     assert_eq!(timer.idle_state(), Some(IDLE));
-    assert!(!timer.is_quiet(), "no member has agreed");
+    assert!(!timer.is_quiet(start), "no member has agreed");
     timer.heartbeat_answered(OTHERS[0], IDLE, calm, true);
     assert_eq!(timer.check(&leads(Some(IDLE)), after(start, 1_300), 0), Action::Nothing);
-    assert!(timer.is_quiet(), "the other member may be down");
+    assert!(timer.is_quiet(start), "the other member may be down");
     assert_eq!(timer.check(&leads(Some(IDLE)), after(start, 2_990), 0), Action::Nothing);
     let action = timer.check(&leads(Some(IDLE)), after(start, 3_000), 0);
     assert_eq!(action, Action::Heartbeat, "it did not agree again in time");
@@ -89,7 +89,7 @@ async fn a_member_whose_acknowledgement_was_lost_is_asked_again_once_it_agrees()
     timer.heartbeat_answered(OTHERS[1], IDLE, now, true);
     assert_eq!(timer.check(&role, now, 0), Action::Heartbeat);
     timer.check(&leads(Some(IDLE)), now, 0);
-    assert!(timer.is_quiet());
+    assert!(timer.is_quiet(now));
 }
 
 #[tokio::test]

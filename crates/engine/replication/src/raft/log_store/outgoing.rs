@@ -8,6 +8,7 @@ use highwater_types::LogIndex;
 use super::{LogStore, REPLICATE_BYTES_MAX, REPLICATE_ENTRIES_MAX, push_expanded};
 use crate::raft::damage::{await_id, placeholder};
 use crate::raft::types::RaftEntry;
+use crate::runtime::blocking;
 
 impl LogStore {
     /// Returns the first entries of a range, as many as one request carries. They end before damage in a sealed segment,
@@ -47,7 +48,14 @@ impl LogStore {
 
     /// Does the same for openraft, which needs at least one entry: a damaged first one is returned as its placeholder.
     pub(super) async fn for_core(&self, first: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
-        let (mut entries, index) = (self.for_replication(first, below)?, LogIndex::new(first));
+        let index = LogIndex::new(first);
+        let mut entries = if self.log.is_old(index) {
+            // The read verifies each entry, which also brings it into memory for the thread that sends it.
+            let store = self.clone();
+            blocking(move || store.for_replication(first, below)).await.map_err(io::Error::other)??
+        } else {
+            self.for_replication(first, below)?
+        };
         if entries.is_empty() && first < below {
             await_id(&self.log, index).await;
             // A deposed leader may have truncated the entry.

@@ -82,7 +82,8 @@ impl Replica {
         let inbox = Inbox::default();
         let view = SharedView::new(&core, clock.clone());
 
-        let timer = Arc::new(ReplicaTimer::new(key, view.clone(), recovery.clone(), clock.clone()));
+        let groups = network.groups().downgrade();
+        let timer = Arc::new(ReplicaTimer::new(key, view.clone(), recovery.clone(), clock.clone(), groups));
         let (failure_marks, failure) = watch::channel(None);
         let damage = DamageHandler::new(group.clone(), log.clone(), failure_marks.clone());
         let (parts, disk_gate) = ((inbox.clone(), view.clone(), log.clone(), saved), network.disk_gate().clone());
@@ -95,7 +96,7 @@ impl Replica {
             tasks.spawn(scope.run(recovery.clone().finish(log, around, stop.clone())));
         }
         let (leadership_marks, leadership) = watch::channel(Leadership::default());
-        let supervisor = Supervisor::new(group.clone(), leadership_marks, failure_marks);
+        let supervisor = Supervisor::new(group.clone(), leadership_marks, failure_marks, network.elections.of(key));
         let driver = Driver {
             inbox,
             taken: VecDeque::new(),

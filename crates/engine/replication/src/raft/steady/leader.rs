@@ -95,6 +95,7 @@ impl Leader {
             proposals.into_iter().for_each(|proposal| proposal.refuse(None));
             return Ok(());
         }
+        driver.timer.wake();
         let before = self.at.last;
         let entries: Vec<NewEntry> = proposals.iter_mut().map(|proposal| self.next_entry(proposal)).collect();
         let (inbox, last) = (driver.inbox.clone(), self.at.last);

@@ -204,12 +204,12 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Returns `None` if the entries were purged or joined, or the first one is damaged.
+    /// Returns `None` if the entries were purged or joined, may have to be read from the disk, or the first one is damaged.
     fn next_entries(&self, last: EntryId, store: &LogStore) -> io::Result<Option<Vec<RaftEntry>>> {
         if self.sent == last {
             return Ok(Some(Vec::new()));
         }
-        if store.log().state().purged > Some(self.sent) {
+        if store.log().state().purged > Some(self.sent) || store.log().is_old(self.sent.index.next()) {
             return Ok(None);
         }
         let next = self.sent.index.next().get();

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::replica::{Seen, address, connect};
 use super::rig::{KEY, Rig, batch, hand_over};
 use crate::peer::{MemoryNetwork, Peers};
+use crate::raft::raft_groups::RaftGroups;
 use crate::raft::{PeerNetwork, Replica, ReplicaSpec};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,6 +25,7 @@ pub(super) struct Member {
     pub(super) log: Log,
     pub(super) seen: Seen,
     pub(super) peers: Peers,
+    pub(super) groups: RaftGroups,
     pub(super) replica: Replica,
 }
 
@@ -47,8 +49,9 @@ async fn member_on(rig: Rig, network: &MemoryNetwork, number: u64) -> Member {
     let spec = rig.spec(log.clone(), seen.clone());
     let network = PeerNetwork::new(peers.clone());
     tokio::spawn(network.clone().run_timers(rig.clock.clone(), std::future::pending()));
+    let groups = network.groups().clone();
     let replica = Replica::open(ReplicaSpec { node, network, ..spec }).await.unwrap();
-    Member { address, node, rig, log, seen, peers, replica }
+    Member { address, node, rig, log, seen, peers, groups, replica }
 }
 
 impl Cluster {

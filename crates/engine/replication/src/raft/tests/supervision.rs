@@ -7,8 +7,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::replica::Seen;
-use super::rig::{Rig, batch};
+use super::rig::{KEY, Rig, batch};
 use crate::raft::driver::End;
+use crate::raft::elections::Elections;
 use crate::raft::supervisor::{Leadership, Supervisor};
 
 /// A node has thousands of idle Raft groups. With openraft's ticks, each would wake two tasks twenty times a second.
@@ -38,7 +39,8 @@ async fn a_replica_that_was_asked_to_stop_has_not_failed() {
     let log = rig.log();
     for is_asked in [true, false] {
         let (failure, failed) = watch::channel(None);
-        let mut supervisor = Supervisor::new("test".to_owned(), watch::Sender::new(Leadership::default()), failure);
+        let leadership = watch::Sender::new(Leadership::default());
+        let mut supervisor = Supervisor::new("test".to_owned(), leadership, failure, Elections::default().of(KEY));
         if is_asked {
             supervisor.retire();
         }

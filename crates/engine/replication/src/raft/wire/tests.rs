@@ -265,10 +265,12 @@ proptest! {
 fn a_coalesced_heartbeat_and_its_answer_come_as_they_were_sent() {
     let idle = |last| IdleState { term: Term::new(4), last: LogIndex::new(last) };
     let groups = vec![(KEY, idle(7)), (LogKey::new(*b"fedcba9876543210", 1), idle(0))];
-    let sent = whole(encode_heartbeat(&groups));
+    let sent = whole(encode_heartbeat(&Heartbeat::Idle(groups.to_vec())));
     let one = "303132333435363738396162636465660700000004000000000000000700000000000000";
     assert_eq!(hex(&sent.slice(8..8 + 6 + 36)), format!("010602000000{one}"));
-    assert!(matches!(decode_request(sent.clone().into()).unwrap(), Received::Heartbeat(got) if got == groups));
+    assert!(
+        matches!(decode_request(sent.clone().into()).unwrap(), Received::Heartbeat(Heartbeat::Idle(got)) if got == groups)
+    );
     for length in 0..sent.len() {
         assert!(decode_request(sent.slice(..length).into()).is_err(), "cut at {length}");
     }

@@ -9,7 +9,7 @@ const NO_RACK: char = '-';
 
 impl Cluster {
     /// Forms a cluster with one node for each letter, which names its rack.
-    fn in_racks(racks: &str) -> Self {
+    pub(super) fn in_racks(racks: &str) -> Self {
         let mut cluster = Self::new(racks.len() as u64, 0);
         for (number, rack) in (1..).zip(racks.chars()).filter(|(_, rack)| *rack != NO_RACK) {
             let known = cluster.image.node(node(number)).unwrap().clone();
@@ -48,10 +48,10 @@ impl Cluster {
     }
 
     fn reported(&self) -> BTreeSet<TopicPartition> {
-        poorly_spread(&self.image, &Policy::default()).into_iter().map(|(id, _)| id).collect()
+        poorly_spread(&self.image, &Policy::default(), &self.survey).into_iter().map(|(id, _)| id).collect()
     }
 
-    fn set_state(&mut self, number: u64, state: NodeState) {
+    pub(super) fn set_state(&mut self, number: u64, state: NodeState) {
         self.run(&Command::SetNodeState { node: node(number), state });
     }
 
@@ -187,7 +187,8 @@ fn a_rack_that_is_down_or_full_is_not_reported_as_an_alternative() {
     assert_eq!(cluster.reported().len(), 2);
     cluster.put([vec![node(1), node(3), node(4)]]);
     assert_eq!(cluster.reported().len(), 1);
-    assert_eq!(poorly_spread(&cluster.image, &Policy { replicas_per_node_max: 1, ..Policy::default() }), []);
+    let policy = Policy { replicas_per_node_max: 1, ..Policy::default() };
+    assert_eq!(poorly_spread(&cluster.image, &policy, &cluster.survey), []);
 }
 
 #[test]
