@@ -1,5 +1,6 @@
 //! The tier `faults`: real nodes under kills, broken links, full disks and power losses. `just test-faults` runs it.
 
+mod autopilot;
 mod calm;
 mod can_stop;
 mod chaos;

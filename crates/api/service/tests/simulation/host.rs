@@ -58,6 +58,8 @@ pub struct Host {
     pub damaged: Vec<PathBuf>,
     /// True if the data directory was emptied: the node does not get its old place back.
     pub is_wiped: bool,
+    /// True once the node is decommissioned.
+    pub is_leaving: bool,
     /// The latest data directory, while an older copy is in its place.
     original: Option<Files>,
     /// True if the disk was told to fail: then the node may give up.
@@ -160,6 +162,7 @@ impl Host {
             slow_life: None,
             damaged: Vec::new(),
             is_wiped: false,
+            is_leaving: false,
             original: None,
             may_fail: false,
             end: None,

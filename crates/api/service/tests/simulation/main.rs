@@ -23,6 +23,7 @@ mod host;
 mod links;
 mod lost_write;
 mod many_elections;
+mod membership;
 mod mirror;
 mod network;
 mod panics;
@@ -121,6 +122,11 @@ fn a_node_that_was_frozen_knows_the_topics_of_that_time() {
 #[test]
 fn many_elections_end_and_depose_no_healthy_leader() {
     run_seeds(THREE, many_elections::after_a_kill, 1);
+}
+
+#[test]
+fn nodes_join_fail_and_leave_while_partitions_sleep() {
+    run_seeds(Plan { nodes: membership::MACHINES, ..THREE }, membership::random, 2);
 }
 
 #[test]

@@ -82,6 +82,8 @@ pub struct World {
     bucket: Option<SimBucket>,
     faults: Faults,
     pub is_healed: bool,
+    /// The number of machines that form the cluster. The others join it.
+    pub first_voters: usize,
     /// True once the only copy is damaged and its node rightly refuses to start.
     is_over: bool,
     simulation: Simulation,
@@ -156,6 +158,7 @@ impl World {
             bucket: None,
             faults: Faults::new(plan.faults, dice.part(), u64::MAX),
             is_healed: true,
+            first_voters: plan.nodes,
             is_over: false,
             simulation,
             seen: BTreeMap::new(),
@@ -217,12 +220,13 @@ impl World {
         self.bucket.insert(SimBucket::new(self.clients.dice())).clone()
     }
 
-    /// Starts all machines; returns whether their nodes have formed a cluster.
+    /// Starts the first voters; returns whether they have formed a cluster.
     pub fn form(&mut self) -> bool {
-        for index in 0..self.hosts.len() {
+        for index in 0..self.first_voters {
             self.start(self.hosts[index].machine);
         }
-        self.until("the cluster is formed", |world| world.hosts.iter().all(|host| host.router().is_some()))
+        let is_formed = |world: &mut Self| world.hosts[..world.first_voters].iter().all(|it| it.router().is_some());
+        self.until("the cluster is formed", is_formed)
     }
 
     pub fn begin_faults(&mut self) {
@@ -248,14 +252,18 @@ impl World {
 
     pub fn start(&mut self, machine: Machine) {
         let now = self.now;
-        let (nodes, network) = (self.hosts.len(), self.network.clone());
+        let has_joiners = self.first_voters < self.hosts.len();
         let host = host::find(&mut self.hosts, machine);
         if !host.is_up() {
             host.start(now, |options| {
                 if let Some(bucket) = &self.bucket {
                     options.tier = Some(bucket.tier(machine));
                 }
-                configure(options, machine, nodes, &network);
+                configure(options, machine, self.first_voters, &self.network);
+                if has_joiners {
+                    options.policy.balance_after = Duration::from_secs(2);
+                    options.policy.repair_after = Duration::from_secs(5);
+                }
             });
         }
     }
@@ -346,6 +354,7 @@ impl World {
         let host = &mut self.hosts[index];
         let machine = host.machine;
         match end {
+            End::Failed(NodeFailure::Removed { .. }) if host.is_leaving => return,
             End::Refused(words) if is_alone && host.is_damaged() => {
                 note!("machine {machine} stays down: {words}");
                 self.is_over = true;
@@ -404,15 +413,19 @@ impl World {
     }
 }
 
-fn configure(options: &mut NodeOptions, machine: Machine, nodes: usize, network: &Network) {
+fn configure(options: &mut NodeOptions, machine: Machine, first_voters: usize, network: &Network) {
     options.groups.session_timeout_ms_min = 1_000;
     options.groups.initial_rebalance_delay_ms = 200;
     options.scrub.interval = Duration::from_secs(10);
-    if nodes == 1 {
+    if first_voters == 1 {
         return;
     }
     options.cluster.peer_address = peers::address(machine);
-    options.cluster.first_voters = (1..=nodes).map(peers::address).collect();
+    if machine <= first_voters {
+        options.cluster.first_voters = (1..=first_voters).map(peers::address).collect();
+    } else {
+        options.cluster.join = (1..machine).map(peers::address).collect();
+    }
     let transport = Arc::new(SimTransport { network: network.clone(), machine });
     let listener = Arc::clone(&transport);
     let listen = Arc::new(move |peers, _: &_| listener.listen(Arc::new(peers)));

@@ -40,21 +40,36 @@ pub async fn run(clients: Clients) {
 
 async fn create(clients: &Clients, client: u32, dice: &mut Dice, name: TopicName) {
     let partitions = u32::try_from(dice.between(1..=2)).unwrap();
-    let replicas = u32::try_from(clients.nodes.len()).unwrap();
+    let Some(topic) = create_unused(clients, client, dice, name, partitions).await else { return };
+    for number in 0..partitions {
+        populate(clients, &topic, number);
+    }
+    clients.topics.borrow_mut().push(topic);
+}
+
+/// Creates a topic without clients.
+pub async fn create_unused(
+    clients: &Clients,
+    client: u32,
+    dice: &mut Dice,
+    name: TopicName,
+    partitions: u32,
+) -> Option<KnownTopic> {
+    let replicas = u32::try_from(clients.nodes.len().min(3)).unwrap();
     let request = Request::Create { topic: name.clone(), partitions, replicas };
     let id = match clients.insist(client, dice, request).await {
         Response::Topic { id, .. } => id,
         // An earlier attempt has created the topic.
         Response::Refused { code: ErrorCode::TopicExists, .. } => describe(clients, client, dice, &name).await,
-        other => return clients.history.object("topics_can_be_made", format!("creating {name}: {other:?}")),
+        other => {
+            clients.history.object("topics_can_be_made", format!("creating {name}: {other:?}"));
+            return None;
+        }
     };
     let topic = KnownTopic { name, id, partitions, is_going: Rc::new(Cell::new(false)) };
     note!("topic {} has {partitions} partitions: {}", topic.name, named(topic.partition(0)));
     clients.history.created(&topic.name, id);
-    for number in 0..partitions {
-        populate(clients, &topic, number);
-    }
-    clients.topics.borrow_mut().push(topic);
+    Some(topic)
 }
 
 async fn describe(clients: &Clients, client: u32, dice: &mut Dice, name: &TopicName) -> TopicId {
@@ -98,7 +113,7 @@ async fn grow(clients: &Clients, client: u32, dice: &mut Dice, topic: KnownTopic
 }
 
 /// Starts the clients of one partition.
-fn populate(clients: &Clients, topic: &KnownTopic, number: u32) {
+pub fn populate(clients: &Clients, topic: &KnownTopic, number: u32) {
     spawn_local(producer::idempotent(clients.clone(), topic.clone(), number));
     spawn_local(producer::idempotent(clients.clone(), topic.clone(), number));
     spawn_local(producer::plain(clients.clone(), topic.clone(), number));
