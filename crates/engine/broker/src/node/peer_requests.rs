@@ -99,7 +99,9 @@ impl PeerRequestHandler {
         let is_removed =
             |node: &NodeId| self.running.get().is_some_and(|running| running.image.borrow().is_removed(*node));
         if let Some(node) = from.filter(is_removed) {
-            return Err(error(Reason::Refused, Refusal::Removed { node }));
+            // The node is about to stop, so a client whose command it has forwarded should try another one.
+            let code = ErrorCode::ShuttingDown.number();
+            return Err(Error { code, ..error(Reason::Refused, Refusal::Removed { node }) });
         }
         match request.kind {
             Some(Ask::WhoAreYou(asked)) => self.identify(from, asked).await,
