@@ -269,6 +269,32 @@ fn pods_stop_and_start_without_loss() {
     assert_eq!(restarts, "0 0 0");
 }
 
+#[test]
+#[ignore = "starts another cluster: `just kubernetes-test`"]
+fn more_pods_get_replicas_and_only_a_decommissioned_one_can_be_removed() {
+    let Some((kubernetes, image)) = kubernetes("growing and shrinking with the Helm chart") else { return };
+    let read = install(&kubernetes, &format!("{image},settings.cluster.balance_after=1s"));
+    let cli = "kubectl exec -n shop highwater-0 -- highwater";
+    kubernetes.ok(&format!("{cli} topic create wide -p 4"));
+    let upgrade = format!("helm upgrade highwater {} -n shop --reuse-values --set replicas=", chart());
+    kubernetes.ok(&format!("{upgrade}4"));
+    rollout(&kubernetes);
+    until(|| {
+        let said = kubernetes.ok(&format!("{cli} cluster status -o json"));
+        let status: Value = serde_json::from_str(&said).expect("JSON");
+        let replicas = status.pointer("/nodes/3/replicas").and_then(Value::as_u64);
+        if replicas >= Some(3) { Ok(()) } else { Err(said) }
+    });
+
+    let refused = kubernetes.run(&format!("{upgrade}3"));
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("pod highwater-3 still serves"), "{said}");
+    kubernetes.ok(&format!("{cli} cluster decommission 4 --yes --wait"));
+    kubernetes.ok("kubectl wait -n shop pod/highwater-3 --for condition=Ready=false --timeout 120s");
+    kubernetes.ok(&format!("{upgrade}3"));
+    assert_eq!(kubernetes.ok(&read), "tea\n");
+}
+
 /// Has the server of Kubernetes check the manifests for each set of values, and the chart refuse wrong ones.
 fn accepts_the_manifests(kubernetes: &Kubernetes, chart: &str) {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");

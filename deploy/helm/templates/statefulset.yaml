@@ -3,6 +3,19 @@
 {{- if and .Values.security.firstUser (not .Values.security.passwordSecret) }}
 {{- fail "security.firstUser needs security.passwordSecret, the name of a secret with the key password" }}
 {{- end }}
+{{- /* A decommissioned node exits, so a pod that is still ready may hold replicas that the cluster needs. */}}
+{{- $replicas := int .Values.replicas }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- if gt $replicas 0 }}
+{{- range $index := untilStep $replicas $running 1 }}
+{{- $pod := printf "%s-%d" $name $index }}
+{{- range lookup "v1" "Pod" $.Release.Namespace $pod | dig "status" "conditions" list }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- fail (printf "replicas is %d, but the node of pod %s still serves: run `highwater cluster decommission` for it first" $replicas $pod) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $own := printf "$(POD_NAME).%s-nodes.%s.svc" $name .Release.Namespace }}
 {{- $scheme := ternary "HTTPS" "HTTP" (not (empty (include "highwater.tls" .))) }}
 apiVersion: apps/v1
