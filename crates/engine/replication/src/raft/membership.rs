@@ -31,8 +31,9 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time that one call waits for a newcomer, even if it makes progress. The next call continues to wait.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of entries that a newcomer may lack when it becomes a voter. It receives them within a moment.
-const LAG_MAX: u64 = 4 * 1024;
+/// A newcomer becomes a voter once it has copied all that the log had a moment ago, within this time. A number of entries
+/// would not do, because a few of them can have gigabytes.
+const LAST_ROUND_MAX: Duration = Duration::from_secs(2);
 
 /// The time in which one entry of a change has to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -199,40 +200,44 @@ impl Replica {
 
     /// Waits until a member has nearly the whole log, as long as it makes progress.
     async fn wait_until_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
-        let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
-        let mut now = progress()?;
-        // Damage in a sealed segment can hold up a newcomer for good, however few entries follow it.
-        let sealed = self.log().last_sealed();
-        let is_ready = |now: Matched| is_near(now) && now.matched >= sealed;
-        let core = self.core().await.map_err(|_| MembershipError::Stopped)?;
-        let catching_up = async {
-            let mut metrics = core.metrics();
-            while !is_ready(now) {
-                let before = now.matched;
-                let advancing = async {
-                    while now.matched <= before {
-                        metrics.changed().await.map_err(|_| MembershipError::Stopped)?;
-                        now = progress()?;
-                    }
-                    Ok::<(), MembershipError>(())
-                };
-                match tokio::time::timeout(PROGRESS_TIMEOUT, advancing).await {
-                    Ok(advanced) => advanced?,
-                    Err(_) => return Ok(()),
+        let rounds = async {
+            loop {
+                let began = self.raft_group().timer.now();
+                self.wait_for_present_end(node).await?;
+                if self.raft_group().timer.now() <= began + LAST_ROUND_MAX {
+                    return Ok(());
                 }
             }
-            Ok(())
         };
-        if let Ok(Err(error)) = tokio::time::timeout(CATCH_UP_TIMEOUT, catching_up).await {
-            return Err(error);
-        }
-        let Matched { matched, end } = progress()?;
-        if is_ready(now) { Ok(()) } else { Err(MembershipError::NotCaughtUp { node, matched, end }) }
+        tokio::time::timeout(CATCH_UP_TIMEOUT, rounds).await.unwrap_or_else(|_| Err(self.not_caught_up(node)))
     }
-}
 
-fn is_near(progress: Matched) -> bool {
-    progress.matched.is_some_and(|matched| matched.get().saturating_add(LAG_MAX) >= progress.end.get())
+    /// Waits until a member has the entries that the log has now, as long as it makes progress.
+    async fn wait_for_present_end(&self, node: NodeId) -> Result<(), MembershipError> {
+        let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
+        let core = self.core().await.map_err(|_| MembershipError::Stopped)?;
+        let mut metrics = core.metrics();
+        let Matched { mut matched, end } = progress()?;
+        while matched < Some(end) {
+            let before = matched;
+            let advancing = async {
+                while matched <= before {
+                    metrics.changed().await.map_err(|_| MembershipError::Stopped)?;
+                    matched = progress()?.matched;
+                }
+                Ok::<(), MembershipError>(())
+            };
+            tokio::time::timeout(PROGRESS_TIMEOUT, advancing).await.map_err(|_| self.not_caught_up(node))??;
+        }
+        Ok(())
+    }
+
+    fn not_caught_up(&self, node: NodeId) -> MembershipError {
+        match self.progress_of(node) {
+            Some(Matched { matched, end }) => MembershipError::NotCaughtUp { node, matched, end },
+            None => MembershipError::NotLeader { leader: None },
+        }
+    }
 }
 
 fn refusal(error: &ClientWriteError<TypeConfig>) -> MembershipError {

@@ -36,6 +36,24 @@ async fn a_newcomer_takes_the_place_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_newcomer_that_lacks_a_single_entry_does_not_vote_yet() {
+    let cluster = Cluster::start_with_spare(1).await;
+    let leader = cluster.leader(&[]).await;
+    let newcomer = cluster.member(NodeId::new(4));
+    let mut voters = leader.replica.status().members.voters;
+    leader.replica.set_members(&voters, &[newcomer.node].into()).await.unwrap();
+    cluster.until_committed(write(leader, 1).await, [newcomer.node]).await;
+    cluster.members.iter().for_each(|other| cluster.network.cut(&newcomer.address, &other.address));
+    write(leader, 1).await;
+    voters.insert(newcomer.node);
+    assert!(timeout(Duration::from_secs(1), leader.replica.change_members(&voters)).await.is_err());
+    assert_eq!(leader.replica.status().members.all_voters().len(), 3);
+    cluster.network.heal_all();
+    leader.replica.change_members(&voters).await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn learners_get_everything_and_count_for_nothing() {
     let cluster = Cluster::start_with_spare(1).await;
     let leader = cluster.leader(&[]).await;
