@@ -163,7 +163,8 @@ fn check(shape: Shape, limits: &PlanLimits) {
     cluster.vary_nodes(&mut dice);
     cluster.age(15);
     let moves = cluster.converge(limits);
-    assert!(moves <= shape.partitions as usize * 3, "{moves} moves");
+    // A replica may move for its rack or the counts, and again for the bytes.
+    assert!(moves <= 2 * 3 * shape.partitions as usize, "{moves} moves");
     assert!(cluster.image.members().all(|member| member.standing == Standing::Settled));
 
     let lost = node(1 + dice.below(shape.nodes));
