@@ -219,11 +219,14 @@ async fn counts(cluster: &Cluster) -> [u64; 5] {
     let of_stats = stats(cluster, QUEUE).await["waiting"].as_u64().unwrap();
     let list = cluster.ask("GET /v1/queues", serde_json::Value::Null).await;
     let listed = list["queues"].as_array().unwrap().iter().find(|queue| queue["group"] == QUEUE).unwrap();
+    [messages.into(), of_sqs, of_stats, listed["open"].as_u64().unwrap(), scraped_count(cluster).await]
+}
+
+async fn scraped_count(cluster: &Cluster) -> u64 {
     let leader = cluster.leader(TOPIC).unwrap();
     let (_, page) = cluster.http_text(leader, "GET /metrics", "", &serde_json::Value::Null).await.unwrap();
     let series = format!(r#"highwater_queue_messages_open{{topic="{TOPIC}",partition="0",group="{QUEUE}"}} "#);
-    let of_metrics = page.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse().unwrap();
-    [messages.into(), of_sqs, of_stats, listed["open"].as_u64().unwrap(), of_metrics]
+    page.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse().unwrap()
 }
 
 fn passive_declare(queue: &str) -> Method {
@@ -257,6 +260,7 @@ fn no_count_of_a_long_backlog_includes_the_messages_of_another_queue() {
         drop(worker);
         until("the acks are stored", async || counts(cluster).await == [1_700; 5]).await;
         cluster.lead(TOPIC, 1).await;
+        until("scrapes alone make it count", async || scraped_count(cluster).await == 1_700).await;
         until("the next leader has counted", async || counts(cluster).await == [1_700; 5]).await;
 
         let purged = client.call(Method::QueuePurge { queue: QUEUE.into(), no_wait: false }).await;
