@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::calls::{Leader, LiftSeal, Seal, SealReply};
 use crate::{QueueService, Worker};
+use highwater_routing::topology::QueueKind;
 
 /// A seal on all partitions of a topic. Dropping it lets the writers go on.
 pub struct TopicSeal {
@@ -81,8 +82,14 @@ fn too_late() -> ApiError {
 impl Leader<'_> {
     pub(crate) async fn seal(&self, call: &Seal) -> Result<SealReply> {
         self.replica.handle.add_seal(call.id).await?;
-        let (stats, _) = self.queue.stats().await?;
         let others_have_messages = self.queue.others_have_messages().await;
+        let image = self.service.router.image();
+        let named = image.topology().queue_of_topic(self.replica.topic.id);
+        // A stream has no queue group, and all its records are messages.
+        if named.is_some_and(|queue| queue.options.kind == QueueKind::Stream) {
+            return Ok(SealReply { waiting: self.replica.handle.record_count(), dead: 0, others_have_messages });
+        }
+        let (stats, _) = self.queue.stats().await?;
         Ok(SealReply { waiting: stats.undelivered(), dead: stats.dead as u64, others_have_messages })
     }
 

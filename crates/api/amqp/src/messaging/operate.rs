@@ -161,17 +161,20 @@ impl VirtualHost {
     /// Lets no message be confirmed between the last count and the deletion.
     async fn delete_if_still_empty(&self, links: &mut Links, queue: &Queue) -> Result<()> {
         let deletion = async || self.service.remove_declared_queue(self, queue).await;
-        if queue.options.kind == QueueKind::Stream || !self.service.is_at(FeatureLevel::DELETION_RULE) {
+        if !self.service.is_at(FeatureLevel::DELETION_RULE) {
             return deletion().await;
         }
-        if call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
+        let is_stream = queue.options.kind == QueueKind::Stream;
+        if !is_stream && call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
             return Err(Misuse::NotEmpty(queue).into());
         }
         if !self.service.is_at(FeatureLevel::SHARED_QUEUES) {
             return deletion().await;
         }
+        let owns_topic = self.service.router.image().owns_topic(queue);
         match queue.topic() {
-            Some(topic) if !queue.is_adopted() => self.delete_with_sealed_topic(queue, topic).await,
+            Some(topic) if owns_topic => self.delete_with_sealed_topic(queue, topic).await,
+            _ if is_stream => deletion().await,
             _ => self.delete_with_sealed_hosts(links, queue).await,
         }
     }

@@ -6,20 +6,23 @@ use highwater_amqp_wire::Method;
 use highwater_broker::partition::SEAL_TIMEOUT;
 use highwater_routing::table::{Table, Value as Argument};
 use highwater_tests::wait::until;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::amqp_queues::declare_with;
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::deletions::commit;
-use super::drivers::{NewDriver, Outcome, QUEUE, amqp, grpc, http};
+use super::drivers::sqs::Sqs;
+use super::drivers::{NewDriver, Outcome, QUEUE, amqp, grpc, http, sqs};
 use super::machine::Power;
-
-const WRITERS: [NewDriver; 2] = [http::new, grpc::new];
 
 #[derive(Clone, Copy, Debug)]
 enum Deletion {
     IfEmpty,
+    /// The same for a queue that SQS has created.
+    OfSqs,
+    /// The same for a stream.
+    OfStream,
     /// `highwater queue delete`, with a consumer group on the topic.
     ByOperator,
     /// The end of the last consumer, with a consumer group on the topic.
@@ -40,6 +43,12 @@ async fn race(cluster: &Cluster, deletion: Deletion, writer: NewDriver, pause_ms
         Deletion::IfEmpty => {
             declare_with(cluster, QUEUE, Table::from([("x-initial-partitions", Argument::I32(2))])).await
         }
+        Deletion::OfSqs => {
+            Sqs(cluster.clone(), 1).call("CreateQueue", json!({"QueueName": QUEUE})).await;
+            until("all nodes know the queue", async || (0..3).all(|node| cluster.replica(node, QUEUE).is_some())).await;
+            declare_with(cluster, QUEUE, Table::default()).await
+        }
+        Deletion::OfStream => declare_with(cluster, QUEUE, Table::from([("x-queue-type", "stream".into())])).await,
         Deletion::ByOperator => declare_with(cluster, QUEUE, Table::default()).await,
         Deletion::Automatic => {
             let mut client = amqp::connect(cluster, 1).await.unwrap();
@@ -52,13 +61,13 @@ async fn race(cluster: &Cluster, deletion: Deletion, writer: NewDriver, pause_ms
             client
         }
     };
-    if !matches!(deletion, Deletion::IfEmpty) {
+    if matches!(deletion, Deletion::ByOperator | Deletion::Automatic) {
         commit(cluster, 0).await;
     }
     let mut writer = writer(cluster.clone(), 0, "writer");
     let deleting = async move {
         match deletion {
-            Deletion::IfEmpty => drop(deleter.call(delete(true)).await),
+            Deletion::IfEmpty | Deletion::OfSqs | Deletion::OfStream => drop(deleter.call(delete(true)).await),
             Deletion::ByOperator => {
                 drop(cluster.http(1, &format!("DELETE /v1/queues/{QUEUE}/amqp"), "", &Value::Null).await);
             }
@@ -85,7 +94,9 @@ async fn race(cluster: &Cluster, deletion: Deletion, writer: NewDriver, pause_ms
 async fn lost_writes(cluster: &Cluster, deletion: Deletion) -> Vec<u64> {
     let mut lost = Vec::new();
     let mut too_late = 0;
-    for (pause_ms, writer) in (0..).step_by(2).zip(WRITERS.into_iter().cycle()) {
+    // The records of gRPC's driver are so old that they expire at once in a queue of SQS.
+    let other: NewDriver = if matches!(deletion, Deletion::OfSqs) { sqs::new } else { grpc::new };
+    for (pause_ms, writer) in (0..).step_by(2).zip([http::new, other].into_iter().cycle()) {
         let (is_confirmed, remains) = race(cluster, deletion, writer, pause_ms).await;
         println!("{deletion:?} after {pause_ms} ms: confirmed {is_confirmed}, remains {remains}");
         if is_confirmed && !remains {
@@ -102,6 +113,13 @@ async fn lost_writes(cluster: &Cluster, deletion: Deletion) -> Vec<u64> {
 #[test]
 fn no_deletion_takes_a_confirmed_record_of_another_protocol_along() {
     for deletion in [Deletion::IfEmpty, Deletion::ByOperator, Deletion::Automatic] {
+        simulate(3, async |cluster| assert_eq!(lost_writes(cluster, deletion).await, [0; 0], "{deletion:?}"));
+    }
+}
+
+#[test]
+fn neither_does_that_of_a_stream_or_of_a_queue_that_sqs_has_created() {
+    for deletion in [Deletion::OfSqs, Deletion::OfStream] {
         simulate(3, async |cluster| assert_eq!(lost_writes(cluster, deletion).await, [0; 0], "{deletion:?}"));
     }
 }

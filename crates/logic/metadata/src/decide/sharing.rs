@@ -219,10 +219,9 @@ pub(super) fn check_name(image: &MetadataImage, name: &TopicName) -> Result<(), 
 /// Returns the records that delete what belongs to a named queue: its own topic, and what SQS's clients see of it.
 pub(super) fn deleted_with(image: &MetadataImage, queue: &Queue) -> Vec<MetadataRecord> {
     let Some(topic) = queue.topic().and_then(|topic| image.topic_by_id(topic)) else { return Vec::new() };
-    let of_sqs = image.sqs_queue_of(queue);
-    let owns_topic = !queue.is_adopted() || of_sqs.is_some_and(|of_sqs| !of_sqs.is_adopted);
-    if owns_topic {
+    if image.owns_topic(queue) {
         return topics::deletion(image, topic);
     }
+    let of_sqs = image.sqs_queue_of(queue);
     Vec::from_iter(of_sqs.map(|of_sqs| MetadataRecord::SqsQueueDeleted { name: of_sqs.name.clone() }))
 }

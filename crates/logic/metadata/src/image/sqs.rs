@@ -25,6 +25,11 @@ impl MetadataImage {
         is_same.then_some(found)
     }
 
+    /// Returns whether the topic of a named queue is deleted with it, because it was created for the queue over either protocol.
+    pub fn owns_topic(&self, queue: &Queue) -> bool {
+        !queue.is_adopted() || self.sqs_queue_of(queue).is_some_and(|of_sqs| !of_sqs.is_adopted)
+    }
+
     /// Returns the named queue that SQS's clients get if they create a queue with this name.
     pub fn named_queue_for_sqs(&self, name: &str) -> Option<&Arc<Queue>> {
         let queue = self.topology.queue(DEFAULT_VHOST, name)?;

@@ -86,15 +86,19 @@ impl QueueHost<'_> {
         }
     }
 
+    fn owns_topic(&self) -> bool {
+        self.service.router.image().owns_topic(&self.queue)
+    }
+
     /// Returns the topic that is deleted with the queue, if others would miss a record that arrives meanwhile.
     fn topic_with_other_readers(&self) -> Option<TopicId> {
-        let is_shared = !self.queue.is_adopted() && self.store.queue.has_other_readers();
+        let is_shared = self.owns_topic() && self.store.queue.has_other_readers();
         if is_shared && self.service.is_at(FeatureLevel::SHARED_QUEUES) { self.queue.topic() } else { None }
     }
 
     /// Returns whether the topic would be deleted with the queue, although it has messages for others.
     pub(super) async fn is_needed_by_others(&mut self) -> bool {
-        !self.queue.is_adopted() && self.store.queue.others_have_messages().await
+        self.owns_topic() && self.store.queue.others_have_messages().await
     }
 
     /// Returns whether the queue holds messages back for a delayed exchange, which would give them to the next queue with its
