@@ -118,6 +118,10 @@ upgrade *OLD="32cb5b4 f2f1793 430fca7 8e21f5c":
 simulate SEEDS FIRST="1":
     HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --profile simulation -p highwater-service --test simulation -- --nocapture --skip planted_bugs
 
+# check the planner on random clusters of 100 nodes and 200,000 partitions
+plan-at-scale RUNS="6":
+    for _ in $(seq {{ RUNS }}); do cargo test --locked --release -p highwater-metadata --lib a_hundred_nodes || exit; done
+
 # repeat one seed of a schedule, named by its test, and print its trace: just resimulate 42 a_node_alone
 resimulate SEED TEST="three_nodes":
     HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test simulation -- --nocapture --exact {{ TEST }}
@@ -153,7 +157,7 @@ compose-test:
 
 # stop and start the pods of the Helm chart, and close it, in a Kubernetes of this machine's own; needs Docker and root
 kubernetes-test:
-    cargo test --locked --workspace --test deploy -- --test-threads 4 --include-ignored --nocapture chart_and_alerts::pods chart_and_alerts::the_chart_encrypts
+    cargo test --locked --workspace --test deploy -- --test-threads 4 --include-ignored --nocapture chart_and_alerts::pods chart_and_alerts::the_chart_encrypts chart_and_alerts::more_pods
 
 # measure every table of docs/performance.md with one binary, in about an hour and a half; needs root
 performance-page BINARY:
@@ -206,6 +210,10 @@ compare-queues OLD NEW *OPTIONS:
 # measure the disk space, memory and time that queues cost, beside RabbitMQ: just bench-space OLD NEW --only pinned
 bench-space BINARY *MORE:
     bench/space {{ BINARY }} {{ MORE }}
+
+# measure idle partitions, a failover, a scrape and nine nodes: just bench-cluster OLD NEW --percent 10
+bench-cluster BINARY *MORE:
+    bench/cluster {{ BINARY }} {{ MORE }}
 
 # run Celery, retries and short-lived queues on three small disks for 30 minutes: just soak BINARY --minutes 10
 soak BINARY *OPTIONS:

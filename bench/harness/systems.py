@@ -10,6 +10,7 @@ from .commands import run
 from .server import HOST, START_TIMEOUT_SECONDS, Server, free_addresses, port_of
 
 # The heap and the collector that Kafka's own start script chooses.
+FIRST_VOTERS = 3
 KAFKA_JVM_OPTIONS = [
     "-Xms1G",
     "-Xmx1G",
@@ -27,13 +28,14 @@ def highwater(server: Server, binary: Path, nodes: int = 1, *, fronts: Sequence[
     kinds = ["kafka", "grpc", "http", *fronts, "peer"]
     addresses = free_addresses(len(kinds) * nodes)
     listeners = {kind: addresses[index :: len(kinds)] for index, kind in enumerate(kinds)}
-    cluster = listeners["peer"]
-    voters = ["--set", f"cluster.first_voters={','.join(cluster)}"] if nodes > 1 else []
+    voters = ",".join(listeners["peer"][:FIRST_VOTERS])
     env = {name: value for name, value in os.environ.items() if not name.startswith("HIGHWATER_")}
     config = server.directory / "highwater.toml"
     config.write_text(settings)
     for node in range(nodes):
-        options = ["--data", f"node-{node}", *voters]
+        options = ["--data", f"node-{node}"]
+        if nodes > 1:
+            options += ["--set", f"cluster.{'first_voters' if node < FIRST_VOTERS else 'join'}={voters}"]
         for kind in kinds:
             options += ["--listen" if kind == "grpc" else f"--{kind}-listen", listeners[kind][node]]
         server.spawn([binary, "server", "--config", config, *options], env)
