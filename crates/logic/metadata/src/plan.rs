@@ -142,7 +142,7 @@ struct Plan<'a> {
     limits: &'a PlanLimits,
     survey: &'a Survey,
     loads: Loads,
-    /// The number of partitions that are being copied.
+    /// The number of partitions that move.
     moving: usize,
     /// Partitions that already have a step, or wait for one.
     touched: BTreeSet<TopicPartition>,
@@ -151,8 +151,8 @@ struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     fn new(image: &'a MetadataImage, policy: &Policy, limits: &'a PlanLimits, survey: &'a Survey) -> Self {
+        let moving = image.partitions().filter(|(_, _, assignment)| assignment.is_moving()).count();
         let loads = Loads::new(image, policy, survey);
-        let moving = image.partitions().filter(|(_, _, held)| loads.is_copying(held)).count();
         Self { image, limits, survey, loads, moving, touched: BTreeSet::new(), steps: Vec::new() }
     }
 
