@@ -211,8 +211,8 @@ compare-queues OLD NEW *OPTIONS:
 bench-space BINARY *MORE:
     bench/space {{ BINARY }} {{ MORE }}
 
-# measure idle partitions, a failover, a scrape and nine nodes: just bench-cluster OLD NEW --percent 10
-bench-cluster BINARY *MORE:
+# measure idle partitions, a failover, a scrape and nine nodes: just bench-scale OLD NEW --percent 10
+bench-scale BINARY *MORE:
     bench/cluster {{ BINARY }} {{ MORE }}
 
 # run Celery, retries and short-lived queues on three small disks for 30 minutes: just soak BINARY --minutes 10

@@ -328,3 +328,13 @@ fn the_service_restarts_for_as_long_as_its_comment_says() {
     assert!((600..=660).contains(&restarts_for_seconds), "a little more than ten minutes: {restarts_for_seconds} s");
     assert_eq!(value("StartLimitIntervalSec"), "1h", "longer than all these restarts take together");
 }
+
+#[test]
+fn no_two_recipes_have_the_same_name() {
+    let justfile = std::fs::read_to_string(root().join("justfile")).unwrap();
+    let recipes = justfile.lines().filter(|line| line.starts_with(char::is_alphabetic) && line.ends_with(':'));
+    let mut names: Vec<&str> = recipes.filter_map(|line| line.split([' ', ':']).next()).collect();
+    names.sort_unstable();
+    let repeated: Vec<_> = names.windows(2).filter(|pair| pair[0] == pair[1]).collect();
+    assert!(names.len() > 10 && repeated.is_empty(), "just would run none of them: {repeated:?}");
+}
