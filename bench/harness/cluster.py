@@ -160,6 +160,20 @@ def scrape(binary: Path, data: Path, share: float) -> Rows:
         yield "groups whose lag it has, %", cells.number(100 * lags / groups)
 
 
+def queue_scrape(binary: Path, data: Path, share: float) -> Rows:
+    """Measure the metrics of a node with many queue groups, each with a waiting message."""
+    partitions = int(10_000 * share)
+    with started(binary, data, 1, partitions) as cluster, ThreadPoolExecutor(8) as pool:
+        topics = cluster.create_idle(partitions)
+        for number in range(topics):
+            cluster.command(f"queue create workers --topic idle-{number}")
+        list(pool.map(lambda number: cluster.write(f"idle-{number % topics}", number // topics), range(partitions)))
+        seconds = median_seconds(lambda: cluster.request("GET", "/metrics"), 5)
+        yield "seconds for a scrape of queue groups", cells.number(seconds)
+        counts = cluster.request("GET", "/metrics").count(b"\nhighwater_queue_messages_open{")
+        yield "queue groups whose counts it has, %", cells.number(100 * counts / partitions)
+
+
 def metadata(binary: Path, data: Path, _share: float) -> Rows:
     """Compare Kafka's Metadata request for one topic on three and on nine nodes."""
     # Version 1, correlation id 0, no client id, and one topic.
@@ -212,7 +226,14 @@ def median_seconds(call: Callable[[], object], count: int) -> float:
     return statistics.median(seconds)
 
 
-PARTS = {"three-nodes": three_nodes, "one-node": one_node, "scrape": scrape, "metadata": metadata, "moves": moves}
+PARTS = {
+    "three-nodes": three_nodes,
+    "one-node": one_node,
+    "scrape": scrape,
+    "queue-scrape": queue_scrape,
+    "metadata": metadata,
+    "moves": moves,
+}
 
 
 def main() -> int:

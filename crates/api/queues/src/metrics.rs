@@ -6,21 +6,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use highwater_api_core::metrics::{Family, Labels, Source, Value};
 use highwater_broker::partition::PartitionHandle;
 use highwater_broker::queues::Activity;
 use highwater_groups::queue::{GroupId, Queue};
 use highwater_proto::v1::{self, QueueRole};
 
-use crate::local::LocalQueue;
 use crate::{QueueService, listing};
 
 /// The most queue groups on one page; a group counts once for each partition.
-const GROUPS_MAX: usize = 5_000;
-
-/// The most queue groups that one scrape makes read their backlog.
-const INDEXED_PER_SCRAPE: usize = 64;
+const GROUPS_MAX: usize = 20_000;
 
 /// The queue groups for which this node decides.
 #[derive(Clone, Debug)]
@@ -29,26 +25,6 @@ pub struct QueueSource(QueueService);
 impl QueueSource {
     pub const fn new(service: QueueService) -> Self {
         Self(service)
-    }
-
-    /// Lets some unused groups on shared topics read their backlog. Until then, they count the jobs of the other groups too.
-    fn index_unused_groups(&self) {
-        let mut unused = Vec::new();
-        for (_, handle) in self.0.router.open_partitions() {
-            let image = handle.queues().image();
-            if image.queues().len() < 2 || !handle.leadership().serves_writes {
-                continue;
-            }
-            for (group, queue) in image.queues() {
-                if handle.queues().activity().load(group).is_none() && handle.open_messages(queue) > 0 {
-                    unused.extend(LocalQueue::of_node(handle.clone(), group.as_str()));
-                }
-            }
-        }
-        unused.truncate(INDEXED_PER_SCRAPE);
-        drop(self.0.shutdown.spawn_background(async move {
-            let _or_at_the_next_scrape = join_all(unused.iter().map(LocalQueue::stats)).await;
-        }));
     }
 }
 
@@ -59,7 +35,6 @@ impl Source for QueueSource {
 
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
         Box::pin(async {
-            self.index_unused_groups();
             let image = self.0.router.image();
             let conditions = self.0.led_conditions().await.queues;
             let conditions: BTreeMap<_, _> =
@@ -93,9 +68,12 @@ impl Source for QueueSource {
                     }
                     let labels = Labels::new(place);
                     let leased = handle.queues().activity().load(group).map_or(0, |load| load.leased as u64);
-                    let waiting = (condition.role() == QueueRole::DeadLetters)
-                        .then(|| handle.own_open_messages(group, queue).saturating_sub(leased));
-                    named.dead.push(labels.clone(), queue.dead_count() as u64 + waiting.unwrap_or(0));
+                    let mut dead = queue.dead_count() as u64;
+                    if condition.role() == QueueRole::DeadLetters {
+                        let open = handle.scope().call(|| handle.own_open_messages(group, queue));
+                        dead += open.unwrap_or(0).saturating_sub(leased);
+                    }
+                    named.dead.push(labels.clone(), dead);
                     named.add(names, condition, at.partition.to_string());
                     for (family, reading) in &mut metrics {
                         handle.scope().call(|| family.push(labels.clone(), reading(group, queue, &handle)));
@@ -104,6 +82,7 @@ impl Source for QueueSource {
                         family.push(labels.clone(), reading(handle.queues().activity(), group));
                     }
                 }
+                tokio::task::coop::consume_budget().await;
             }
             let omitted = Family::gauge("queues_omitted", "Queue groups whose metrics are not shown");
             let omitted = omitted.of(count.saturating_sub(GROUPS_MAX));

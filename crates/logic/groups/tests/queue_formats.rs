@@ -113,7 +113,7 @@ fn records() -> Vec<QueueRecord> {
         of("mail", Change::Paused { pause: Some(pause) }),
         of("plain", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
         of("plain", Change::Paused { pause: None }),
-        of("plain", Change::Trimmed { start: at(50), cause: TrimCause::Retention }),
+        of("plain", Change::Trimmed { start: at(50), cause: TrimCause::Retention, foreign: 0 }),
         of("gone", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
         of("gone", Change::Deleted),
     ]
@@ -243,8 +243,8 @@ fn the_queues_of_a_standby_have_the_bytes_of_feature_level_19() {
 fn the_counts_of_deleted_messages_have_the_bytes_of_feature_level_21() {
     let dropped = |cause, start, end| Change::Dropped { cause, ranges: vec![range(start, end)] };
     let changes = [
-        Change::Trimmed { start: at(4), cause: TrimCause::Request },
-        Change::Trimmed { start: at(10), cause: TrimCause::Retention },
+        Change::Trimmed { start: at(4), cause: TrimCause::Request, foreign: 0 },
+        Change::Trimmed { start: at(10), cause: TrimCause::Retention, foreign: 0 },
         dropped(DropCause::Expired, 10, 11),
         dropped(DropCause::Discarded, 11, 13),
         dropped(DropCause::Cancelled, 13, 16),

@@ -9,6 +9,7 @@ use highwater_amqp_wire::Method;
 use highwater_proto::v1;
 use highwater_routing::table::{Table, Value};
 use highwater_tests::wait::until;
+use highwater_types::Offset;
 use kafka_protocol::messages::AlterShareGroupOffsetsRequest;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -223,9 +224,13 @@ async fn counts(cluster: &Cluster) -> [u64; 5] {
 }
 
 async fn scraped_count(cluster: &Cluster) -> u64 {
+    scraped(cluster, "queue_messages_open").await
+}
+
+async fn scraped(cluster: &Cluster, metric: &str) -> u64 {
     let leader = cluster.leader(TOPIC).unwrap();
     let (_, page) = cluster.http_text(leader, "GET /metrics", "", &serde_json::Value::Null).await.unwrap();
-    let series = format!(r#"highwater_queue_messages_open{{topic="{TOPIC}",partition="0",group="{QUEUE}"}} "#);
+    let series = format!(r#"highwater_{metric}{{topic="{TOPIC}",partition="0",group="{QUEUE}"}} "#);
     page.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse().unwrap()
 }
 
@@ -237,19 +242,56 @@ fn passive_declare(queue: &str) -> Method {
     method
 }
 
+/// Gives the queue 2,000 messages, far more than its window, between 4,000 for another queue.
+async fn with_long_backlog(cluster: &Cluster) -> Client {
+    let client = attach_to_new_topic(cluster, 1).await;
+    attach(cluster, "other", TOPIC).await;
+    cluster.lead(TOPIC, 0).await;
+    let settings = v1::QueueSettings { look_ahead: Some(100), ..Default::default() };
+    cluster.set_queue(TOPIC, QUEUE, settings).await.unwrap();
+    let message = |queue| json!({"value": 1, "headers": {"highwater-queue": format!("{TOPIC}/{queue}")}});
+    let messages: Vec<_> = [QUEUE, "other", "other"].into_iter().cycle().take(1_500).map(message).collect();
+    for _ in 0..4 {
+        cluster.ask(&format!("POST /v1/topics/{TOPIC}/batch"), json!({"messages": messages})).await;
+    }
+    client
+}
+
+#[test]
+fn a_queue_does_not_count_the_deleted_messages_of_another_queue_as_its_own() {
+    simulate(3, async |cluster| {
+        drop(with_long_backlog(cluster).await);
+        assert_eq!(counts(cluster).await, [2_000; 5]);
+        for (offset, trimmed) in [(1_500, 500), (4_500, 1_500)] {
+            cluster.replica(0, TOPIC).unwrap().delete_below(Offset::new(offset).unwrap()).await.unwrap();
+            until("they are counted", async || counts(cluster).await == [2_000 - trimmed; 5]).await;
+            assert_eq!(scraped(cluster, "queue_messages_trimmed_total").await, trimmed);
+        }
+    });
+}
+
+#[test]
+fn messages_expire_after_a_change_of_leader_although_nobody_uses_the_queue() {
+    simulate(3, async |cluster| {
+        let client = Sqs(cluster.clone(), 0);
+        client.call("CreateQueue", json!({"QueueName": QUEUE, "Attributes": {"MessageRetentionPeriod": "60"}})).await;
+        cluster.lead(QUEUE, 0).await;
+        client.call("SendMessage", json!({"QueueUrl": QUEUE, "MessageBody": "a"})).await;
+        cluster.lead(QUEUE, 1).await;
+        let dropped = || {
+            let image = cluster.replica(1, QUEUE).unwrap().queues().image();
+            image.queues().map(|(_, queue)| queue.counts().1).sum::<u64>()
+        };
+        assert_eq!(dropped(), 0);
+        pass_seconds(60).await;
+        until("it has expired", async || dropped() == 1).await;
+    });
+}
+
 #[test]
 fn no_count_of_a_long_backlog_includes_the_messages_of_another_queue() {
     simulate(3, async |cluster| {
-        let mut client = attach_to_new_topic(cluster, 1).await;
-        attach(cluster, "other", TOPIC).await;
-        cluster.lead(TOPIC, 0).await;
-        let settings = v1::QueueSettings { look_ahead: Some(100), ..Default::default() };
-        cluster.set_queue(TOPIC, QUEUE, settings).await.unwrap();
-        let message = |queue| json!({"value": 1, "headers": {"highwater-queue": format!("{TOPIC}/{queue}")}});
-        let messages: Vec<_> = [QUEUE, "other", "other"].into_iter().cycle().take(1_500).map(message).collect();
-        for _ in 0..4 {
-            cluster.ask(&format!("POST /v1/topics/{TOPIC}/batch"), json!({"messages": messages})).await;
-        }
+        let mut client = with_long_backlog(cluster).await;
         assert_eq!(counts(cluster).await, [2_000; 5]);
 
         let mut worker = consumer(cluster, 1, 10, false).await;
@@ -260,7 +302,7 @@ fn no_count_of_a_long_backlog_includes_the_messages_of_another_queue() {
         drop(worker);
         until("the acks are stored", async || counts(cluster).await == [1_700; 5]).await;
         cluster.lead(TOPIC, 1).await;
-        until("scrapes alone make it count", async || scraped_count(cluster).await == 1_700).await;
+        until("it counts without a request", async || scraped_count(cluster).await == 1_700).await;
         until("the next leader has counted", async || counts(cluster).await == [1_700; 5]).await;
 
         let purged = client.call(Method::QueuePurge { queue: QUEUE.into(), no_wait: false }).await;

@@ -1,7 +1,7 @@
 //! Decides for the queue groups of a partition, with the engine of crate `groups`.
 //!
 //! A queue group gets its lease table with its first request or the first new record in a term, so an idle partition
-//! costs nothing, also after an election.
+//! costs nothing, also after an election. The exception is a backlog that has to be read even if nobody asks for it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -323,10 +323,7 @@ impl Decider for QueueGroups {
             return;
         }
         let (context, now, image) = (self.context(), self.time.clock.instant(), self.image.lock());
-        // Also a queue group without workers has to pass the jobs of others, and to index its backlog.
-        if context.log_end > state.first_log_end && state.groups.len() < image.queues().len() {
-            image.queues().for_each(|(name, queue)| _ = self.activate(state, name.clone(), queue, &context));
-        }
+        self.activate_unasked(state, &image, &context);
         for (name, group) in &mut state.groups {
             let Some(queue) = image.queue(name) else { continue };
             let context = self.seen_by(queue, context);
@@ -401,6 +398,22 @@ impl QueueGroups {
             GroupRequest::Scanned(purpose, scanned) => {
                 group.scanned(queue, (purpose, scanned), &context, now, batch);
                 group.record_indexes(queue, purpose, self.reader.replica.feature_level(), &context, batch);
+            }
+        }
+    }
+
+    /// Also a queue group without workers has to pass the jobs of others, to index its backlog, and to let messages expire.
+    fn activate_unasked(&self, state: &mut State, image: &QueuesImage, context: &Context) {
+        if state.groups.len() >= image.queues().len() {
+            return;
+        }
+        let has_new_records = context.log_end > state.first_log_end;
+        let is_shared = image.queues().len() > 1;
+        for (name, queue) in image.queues() {
+            let has_backlog = queue.start() < context.log_end;
+            let reads_backlog = is_shared || queue.config().ttl_ms.is_some();
+            if has_new_records || (has_backlog && reads_backlog) {
+                self.activate(state, name.clone(), queue, context);
             }
         }
     }

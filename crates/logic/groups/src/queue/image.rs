@@ -249,7 +249,7 @@ impl Queue {
                     self.retained.insert(*offset, record.clone());
                 }
             }
-            Change::Trimmed { start, cause } => self.trim(*start, *cause),
+            Change::Trimmed { start, cause, foreign } => self.trim(*start, *cause, *foreign),
             Change::Compacted { below, messages } => self.count_compacted(*below, *messages),
             Change::HandedOver { handover } => self.handover = handover.clone().map(Arc::new),
             Change::Indexed { index } => self.priorities = Arc::new(index.clone()),

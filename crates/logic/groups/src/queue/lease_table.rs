@@ -201,7 +201,7 @@ impl LeaseTable {
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
-            Command::Trim { start, cause } => operate::trim(&mut step, ticket, start, cause),
+            Command::Trim { start, cause } => self.trim(&mut step, ticket, start, cause),
             Command::Restart { start, delivered_below } => operate::restart(&mut step, ticket, start, delivered_below),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),
         }

@@ -126,6 +126,8 @@ pub enum Change {
         /// The first offset that remains.
         start: Offset,
         cause: TrimCause,
+        /// How many of the unfinished records before `start` are known to be for other queue groups.
+        foreign: u64,
     },
     /// Records below an offset supersede so many more unfinished messages, which compaction removes. Needs feature level 21.
     Compacted { below: Offset, messages: u64 },
@@ -172,7 +174,7 @@ oneof! {
         Rescheduled { offset = 1, deliver_at = 2 } = 7,
         Redriven { ranges = 1 with columns, at = 2 } = 8,
         Paused { pause = 1 } = 9,
-        Trimmed { start = 1, cause = 2 } = 10,
+        Trimmed { start = 1, cause = 2, foreign = 3 } = 10,
         Deleted {} = 11,
         Retained { offset = 1, record = 2 } = 12,
         ResultKept { offset = 1, result = 2, at = 3 } = 13,

@@ -46,9 +46,9 @@ impl Queue {
         self.dropped = self.dropped.saturating_add(count);
     }
 
-    pub(super) fn trim(&mut self, start: Offset, cause: TrimCause) {
+    pub(super) fn trim(&mut self, start: Offset, cause: TrimCause, foreign: u64) {
         let gone = self.not_retained(OffsetRange::new(self.start, start));
-        let count = self.finish_as(Ending::Trimmed, &gone);
+        let count = self.finish_as(Ending::Trimmed, &gone).saturating_sub(foreign);
         self.trimmed = self.trimmed.saturating_add(count);
         if cause == TrimCause::Request {
             self.deleted.requested = self.deleted.requested.saturating_add(count);

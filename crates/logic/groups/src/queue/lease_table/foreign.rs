@@ -12,20 +12,24 @@ use crate::queue::image::Queue;
 
 /// A bitmap, because the messages of two queues can alternate through a backlog of millions.
 #[derive(Debug, Default)]
-pub(super) struct ForeignRecords(RoaringTreemap);
+pub(super) struct ForeignRecords {
+    offsets: RoaringTreemap,
+    /// A record about the deletion of those below this offset has been decided, and has their number.
+    trimmed_below: Offset,
+}
 
 impl ForeignRecords {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.offsets.is_empty()
     }
 
     pub(super) fn bytes(&self) -> usize {
-        if self.is_empty() { 0 } else { self.0.serialized_size() }
+        if self.is_empty() { 0 } else { self.offsets.serialized_size() }
     }
 
     pub(super) fn remove(&mut self, range: OffsetRange) {
         if !self.is_empty() {
-            self.0.remove_range(range.start.get()..range.end.get());
+            self.offsets.remove_range(range.start.get()..range.end.get());
         }
     }
 
@@ -36,7 +40,7 @@ impl ForeignRecords {
     }
 
     fn count_below(&self, end: Offset) -> u64 {
-        end.get().checked_sub(1).map_or(0, |last| self.0.rank(last))
+        end.get().checked_sub(1).map_or(0, |last| self.offsets.rank(last))
     }
 }
 
@@ -50,8 +54,17 @@ impl LeaseTable {
         let unscanned = OffsetRange::new(self.cursor, Offset::MAX);
         for range in ranges {
             for part in queue.unfinished(range.intersection(unscanned)) {
-                self.backlog.foreign.0.insert_range(part.start.get()..part.end.get());
+                self.backlog.foreign.offsets.insert_range(part.start.get()..part.end.get());
             }
         }
+    }
+
+    /// Returns how many of them a deletion of the log below `start` finishes, and no other record in flight does.
+    pub(super) fn take_foreign_below(&mut self, queue: &Queue, start: Offset) -> u64 {
+        let foreign = &mut self.backlog.foreign;
+        let unscanned = OffsetRange::new(self.cursor.max(foreign.trimmed_below), start);
+        foreign.trimmed_below = foreign.trimmed_below.max(start);
+        let lost = queue.not_retained(unscanned).into_iter().flat_map(|range| self.absent.missing(range));
+        lost.map(|range| foreign.count(queue, range)).sum()
     }
 }

@@ -128,6 +128,14 @@ impl LeaseTable {
             None => Err(MoveError::Busy),
         }
     }
+
+    pub(super) fn trim(&mut self, step: &mut Step<'_>, ticket: Ticket, start: Offset, cause: TrimCause) {
+        if start > step.view.queue.first_in_log() {
+            let foreign = self.take_foreign_below(step.view.queue, start);
+            step.record(Change::Trimmed { start, cause, foreign });
+        }
+        step.answer(ticket, Answer::Done);
+    }
 }
 
 pub(super) fn pause(step: &mut Step<'_>, ticket: Ticket, reason: Reason) {
@@ -170,13 +178,6 @@ pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, 
             room -= record.len();
             step.record(Change::Retained { offset, record });
         }
-    }
-    step.answer(ticket, Answer::Done);
-}
-
-pub(super) fn trim(step: &mut Step<'_>, ticket: Ticket, start: Offset, cause: TrimCause) {
-    if start > step.view.queue.first_in_log() {
-        step.record(Change::Trimmed { start, cause });
     }
     step.answer(ticket, Answer::Done);
 }
