@@ -161,14 +161,12 @@ impl VirtualHost {
     /// Lets no message be confirmed between the last count and the deletion.
     async fn delete_if_still_empty(&self, links: &mut Links, queue: &Queue) -> Result<()> {
         let deletion = async || self.service.remove_declared_queue(self, queue).await;
-        if !self.service.is_at(FeatureLevel::DELETION_RULE) {
-            return deletion().await;
-        }
         let is_stream = queue.options.kind == QueueKind::Stream;
-        if !is_stream && call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
-            return Err(Misuse::NotEmpty(queue).into());
-        }
         if !self.service.is_at(FeatureLevel::SHARED_QUEUES) {
+            let can_check = !is_stream && self.service.is_at(FeatureLevel::DELETION_RULE);
+            if can_check && call_all(links, queue, Call::CheckOthers {}).await?.is_refused {
+                return Err(Misuse::NotEmpty(queue).into());
+            }
             return deletion().await;
         }
         let owns_topic = self.service.router.image().owns_topic(queue);
