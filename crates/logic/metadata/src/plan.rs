@@ -14,7 +14,8 @@
 //! - a partition that has the best spread over racks keeps it, and balancing gives it to the others;
 //! - the limits on concurrent moves may delay a move, but never choose its target;
 //! - a partition moves only when needed, so the plan of a healthy cluster is empty, and carrying out plans leads there;
-//! - the number of partitions that move at the same time is bounded, overall and for each node that receives them.
+//! - a partition begins to move only while a majority of its replicas is up;
+//! - the number of partitions that are copied at the same time is bounded, overall and for each node that receives them.
 
 mod autopilot;
 mod balance;
@@ -142,7 +143,7 @@ struct Plan<'a> {
     limits: &'a PlanLimits,
     survey: &'a Survey,
     loads: Loads,
-    /// The number of partitions that move.
+    /// The number of partitions that are being copied.
     moving: usize,
     /// Partitions that already have a step, or wait for one.
     touched: BTreeSet<TopicPartition>,
@@ -151,8 +152,8 @@ struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     fn new(image: &'a MetadataImage, policy: &Policy, limits: &'a PlanLimits, survey: &'a Survey) -> Self {
-        let moving = image.partitions().filter(|(_, _, assignment)| assignment.is_moving()).count();
         let loads = Loads::new(image, policy, survey);
+        let moving = image.partitions().filter(|(_, _, held)| loads.is_copying(held)).count();
         Self { image, limits, survey, loads, moving, touched: BTreeSet::new(), steps: Vec::new() }
     }
 

@@ -1,25 +1,22 @@
 //! The requests of operators about balancing and the autopilot.
 
 use highwater_api_core::error::Result;
-use highwater_metadata::plan::{PlanLimits, Step, Survey, next_steps};
+use highwater_metadata::plan::{PlanLimits, Step, Survey};
 use highwater_metadata::{Assignment, Command, MetadataImage, MetadataRecord};
 use highwater_proto::v1;
-use highwater_runtime::step_aside;
 use highwater_types::{FeatureLevel, NodeId, TopicPartition};
 
 use crate::AdminService;
 
-/// The most steps that an answer lists, and the number of replicas from which planning takes long.
+/// The most steps that an answer lists.
 const LISTED_MAX: usize = 1_000;
-const SLOW_REPLICAS: usize = 10_000;
 
 impl AdminService {
     /// Starts to balance replicas and leaders over the nodes, and returns the first steps.
     pub(crate) async fn balance(&self, request: v1::BalanceRequest) -> Result<v1::BalanceResponse> {
         let survey = self.cluster_description.survey(true).await.survey;
         let image = self.router.image();
-        let replicas: usize = image.members().map(|member| image.replica_count(member.node())).sum();
-        let planned = step_aside(replicas > SLOW_REPLICAS, || self.planned_balance(&image, &survey));
+        let planned = self.planned_balance(&image, &survey);
         // Also without steps: there may be some when the moves in progress are done.
         if !request.validate_only {
             self.controller.submit(Command::SetBalancing { is_on: true }).await?;
@@ -47,9 +44,8 @@ impl AdminService {
     fn planned_balance(&self, image: &MetadataImage, survey: &Survey) -> v1::BalanceResponse {
         let mut balancing = image.clone();
         balancing.replay(&MetadataRecord::BalancingSet { is_on: true });
-        let policy = self.controller.policy();
         let voters = self.cluster_description.metadata_members().voters;
-        let steps = next_steps(&balancing, &voters, &policy, &PlanLimits::NONE, survey);
+        let steps = self.controller.plan(&balancing, &voters, &PlanLimits::NONE, survey);
         let mut all: Vec<_> = steps.into_iter().filter_map(|step| planned(image, survey, step)).collect();
         let mut moves_left = all.len() as u64;
         let mut bytes_left: u64 = all.iter().map(|step| step.bytes).sum();

@@ -124,9 +124,7 @@ impl<'a> Planner<'a> {
     }
 
     fn plan(&self, image: &MetadataImage, voters: &BTreeSet<NodeId>, survey: &Survey) -> Vec<Step> {
-        let replicas: usize = image.members().map(|member| image.replica_count(member.node())).sum();
-        let policy = &self.controller.policy;
-        step_aside(replicas > SLOW_REPLICAS, || next_steps(image, voters, policy, &PlanLimits::of(image), survey))
+        self.controller.plan(image, voters, &PlanLimits::of(image), survey)
     }
 
     async fn submit(&self, image: &MetadataImage, steps: Vec<Step>) {
@@ -146,6 +144,20 @@ impl<'a> Planner<'a> {
             None => tracing::info!("the autopilot no longer pauses"),
         }
         self.pause = pause;
+    }
+}
+
+impl ControllerHandle {
+    /// Returns the next steps from an image, without taking them.
+    pub fn plan(
+        &self,
+        image: &MetadataImage,
+        voters: &BTreeSet<NodeId>,
+        limits: &PlanLimits,
+        survey: &Survey,
+    ) -> Vec<Step> {
+        let replicas: usize = image.members().map(|member| image.replica_count(member.node())).sum();
+        step_aside(replicas > SLOW_REPLICAS, || next_steps(image, voters, &self.policy, limits, survey))
     }
 }
 

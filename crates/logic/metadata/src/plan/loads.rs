@@ -134,7 +134,15 @@ impl Loads {
         self.count_leader(None, assignment.replicas.first());
         if let Some(target) = &assignment.target {
             self.count_move(&assignment.replicas, target, usage);
+            if !self.is_copying(assignment) {
+                assignment.added().for_each(|node| self.change(node, |load| load.receiving -= 1));
+            }
         }
+    }
+
+    /// Returns whether a partition moves and can make progress. Those that wait for dead nodes must not hold up others.
+    pub(super) fn is_copying(&self, assignment: &Assignment) -> bool {
+        assignment.is_moving() && self.has_majority(&assignment.replicas)
     }
 
     pub(super) fn count_move(&mut self, from: &[NodeId], target: &[NodeId], usage: Usage) {

@@ -27,8 +27,8 @@ pub(super) fn steps(plan: &mut Plan<'_>, replaces_lost: bool) {
         let Some(reason) = repair.reason(topic, assignment) else { continue };
         // Balancing leaves the partition alone, also while its repair has to wait.
         plan.touched.insert(partition);
-        // Such a move could not even begin, and the lost node may have the last copy.
-        if reason == Reason::LostNode && !plan.loads.has_majority(&assignment.replicas) {
+        // Such a move could not make progress, and a lost node may have the last copy.
+        if !plan.loads.has_majority(&assignment.replicas) {
             continue;
         }
         counted.take_if(|(id, _)| *id != topic.id);

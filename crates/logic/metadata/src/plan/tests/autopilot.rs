@@ -191,3 +191,29 @@ fn voters_spread_over_new_racks_and_become_five_in_a_large_cluster() {
     };
     assert_eq!(["aaabc", "abcabc", "aaabbbccc", "aaaaaaa"].map(voters), ["abc", "abc", "aabbc", "aaaaa"]);
 }
+
+#[test]
+fn moves_that_wait_for_a_dead_node_hold_up_no_repair() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create("alone", 80, 1);
+    cluster.create("three", 4, 3);
+    cluster.run(&Command::FenceNode { node: node(4) });
+    let waiting = cluster.image.partitions().filter(|(_, _, held)| held.replicas == [node(4)]);
+    for (place, partition) in (0..).zip(waiting.map(|(id, ..)| id).collect::<Vec<_>>()) {
+        cluster.run(&Command::MoveReplicas { partition, target: vec![node(1 + place % 3)] });
+    }
+    cluster.run(&Command::SetStanding { node: node(4), standing: Standing::Lost });
+    let steps = cluster.plan_within(&PlanLimits::of(&cluster.image));
+    assert_eq!(steps.iter().filter(|step| step.reason == Reason::LostNode).count(), 3, "{steps:?}");
+}
+
+#[test]
+fn the_only_replica_on_a_dead_node_begins_to_move_when_the_node_returns() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create("alone", 80, 1);
+    cluster.run(&Command::FenceNode { node: node(4) });
+    cluster.set_state(4, NodeState::Decommissioning);
+    assert_eq!(cluster.plan(), Vec::new());
+    cluster.run(&Command::UnfenceNode { node: node(4) });
+    assert_eq!(cluster.settle(), 20);
+}
