@@ -425,6 +425,12 @@ pub struct DescribeReplicas {
     /// Request the lowest committed offsets in the partitions of `keys`. Needs feature level 21.
     #[prost(bool, tag = "12")]
     pub with_lowest_offsets: bool,
+    /// The `led_digests` of an earlier answer. The parts of `led_partitions` that still have their digest are left out.
+    #[prost(fixed64, repeated, tag = "13")]
+    pub known_digests: ::prost::alloc::vec::Vec<u64>,
+    /// Request the topics in which the node's consumer groups have a position. Needs feature level 26.
+    #[prost(bool, tag = "14")]
+    pub with_read_topics: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicasDescribed {
@@ -444,6 +450,12 @@ pub struct ReplicasDescribed {
     pub queue_findings: ::prost::alloc::vec::Vec<QueueFinding>,
     #[prost(message, repeated, tag = "7")]
     pub coordinator_offsets: ::prost::alloc::vec::Vec<CoordinatorOffsets>,
+    /// A digest of each of the 64 parts into which the led partitions are divided. Older nodes send none.
+    #[prost(fixed64, repeated, tag = "8")]
+    pub led_digests: ::prost::alloc::vec::Vec<u64>,
+    /// The ids of topics.
+    #[prost(bytes = "bytes", repeated, tag = "9")]
+    pub read_topics: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// The answer of a coordinator that has confirmed its leadership.
 #[derive(Clone, PartialEq, ::prost::Message)]

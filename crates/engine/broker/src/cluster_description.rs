@@ -10,6 +10,7 @@
 mod consumers;
 mod counts;
 mod departure;
+mod known_counts;
 mod leaders;
 mod queues;
 mod replicas;
@@ -82,6 +83,7 @@ pub struct ClusterDescription {
     memory_queues: MemoryQueues,
     baseline: survey::SharedBaseline,
     remote_leaders: leaders::RemoteLeaders,
+    known_counts: known_counts::KnownCounts,
     /// Has one permit, so that a disk that hangs holds only one thread.
     disk_turn: Arc<Semaphore>,
 }
@@ -151,6 +153,7 @@ impl ClusterDescription {
             memory_queues,
             baseline: Arc::default(),
             remote_leaders: leaders::RemoteLeaders::default(),
+            known_counts: known_counts::KnownCounts::default(),
             disk_turn,
         }
     }
@@ -279,17 +282,21 @@ impl ClusterDescription {
         // The report of the node visits all its partitions, and a question about a few of them has no use for it.
         let node = request.keys.is_empty().then(|| self.own().ok()).flatten();
         let is_leaving = self.departure.is_near(self.clock.instant());
+        let mut led_partitions = Vec::new();
+        let mut led_digests = Vec::new();
+        if request.with_led_partitions {
+            led_partitions = self.led_partitions(request.with_holes);
+            led_digests = known_counts::keep_changed(&mut led_partitions, &request.known_digests);
+        }
         ReplicasDescribed {
             replicas,
             node: node.as_ref().map(wire::node),
             is_leaving,
             queue_findings,
             coordinator_offsets,
-            led_partitions: if request.with_led_partitions {
-                self.led_partitions(request.with_holes)
-            } else {
-                Vec::new()
-            },
+            led_partitions,
+            led_digests,
+            read_topics: if request.with_read_topics { self.read_topics() } else { Vec::new() },
             led_groups: if request.with_led_groups { self.led_groups(&request.partitions) } else { Vec::new() },
         }
     }

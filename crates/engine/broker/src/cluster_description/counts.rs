@@ -4,16 +4,20 @@
 //! Never: reads a record, asks a quorum, or wakes a queue group. While a leader changes, its part may be missing.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_proto::internal::v1::{
     DescribeReplicas, LedGroup, LedPartition, LedQueue, ReplicaDescription, ReplicasDescribed,
 };
-use highwater_types::{Holes, Offset, OffsetRange, TopicId, TopicPartition};
+use highwater_types::{FeatureLevel, Holes, NodeId, Offset, OffsetRange, TopicId, TopicPartition};
 
+use super::known_counts::Known;
 use super::{ClusterDescription, wire};
 use crate::partition::PartitionHandle;
-use std::time::Duration;
 
 /// The time for which a scrape waits for other nodes.
 const HELD_TIMEOUT: Duration = Duration::from_millis(700);
@@ -112,18 +116,48 @@ impl ClusterDescription {
         with_disk_use: bool,
     ) -> (usize, HashMap<TopicPartition, PartitionCounts>) {
         let request = DescribeReplicas { with_led_partitions: true, with_holes, with_disk_use, ..Default::default() };
-        let reports = self.ask_all(request).await;
-        let nodes = reports.len();
+        let request = &DescribeReplicas { only_node: true, ..request };
+        let others = self.others();
+        self.known_counts.keep_only(&others);
+        let reports: Vec<_> = join_all(others.into_iter().map(|node| self.counts_of(node, request))).await;
+        let reports: Vec<_> = reports.into_iter().flatten().collect();
+        let own = self.answer(request).await.led_partitions;
         // By partition, because an old leader and a new one may both report.
-        (nodes, reports.into_iter().flat_map(|it| it.led_partitions).filter_map(PartitionCounts::from_wire).collect())
+        let all = reports.iter().flat_map(|known| &known.partitions).cloned().chain(own);
+        (reports.len() + 1, all.filter_map(PartitionCounts::from_wire).collect())
+    }
+
+    async fn counts_of(&self, node: NodeId, request: &DescribeReplicas) -> Option<Arc<Known>> {
+        let before = self.known_counts.of(node);
+        let request = DescribeReplicas { known_digests: before.digests.clone(), ..request.clone() };
+        let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+        let known = Arc::new(before.with_changes(answer.led_digests, answer.led_partitions));
+        self.known_counts.set(node, Arc::clone(&known));
+        Some(known)
     }
 
     /// Returns the counts of all consumer groups, with their lag in these partitions.
     pub async fn count_groups(&self, partitions: HashMap<TopicPartition, PartitionCounts>) -> Vec<LedGroup> {
-        let ends = |(id, counts)| PartitionCounts { queues: Vec::new(), ..counts }.into_wire(id);
-        let partitions = partitions.into_iter().map(ends).collect();
-        let reports = self.ask_all(DescribeReplicas { with_led_groups: true, partitions, ..Default::default() }).await;
-        reports.into_iter().flat_map(|report| report.led_groups).collect()
+        let ends = |(id, counts)| (id, PartitionCounts { queues: Vec::new(), ..counts }.into_wire(id));
+        let ends: Vec<_> = partitions.into_iter().map(ends).collect();
+        let of_others = join_all(self.others().into_iter().map(|node| self.groups_of(node, &ends))).await;
+        let own = self.led_groups(&ends_in(&ends, &self.read_topics()));
+        of_others.into_iter().flatten().flatten().chain(own).collect()
+    }
+
+    /// Sends a node only the ends of the topics that its groups read, if it can name them.
+    async fn groups_of(&self, node: NodeId, ends: &[(TopicPartition, LedPartition)]) -> Option<Vec<LedGroup>> {
+        let about_node = DescribeReplicas { only_node: true, ..Default::default() };
+        let partitions = if self.router.image().feature_level() >= FeatureLevel::AUTOPILOT {
+            let request = DescribeReplicas { with_read_topics: true, ..about_node.clone() };
+            let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+            ends_in(ends, &answer.read_topics)
+        } else {
+            ends.iter().map(|(_, end)| end.clone()).collect()
+        };
+        let request = DescribeReplicas { with_led_groups: true, partitions, ..about_node };
+        let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+        Some(answer.led_groups)
     }
 
     /// Returns the holes of partitions, each from the first replica that has committed up to the given end, and so knows all
@@ -207,6 +241,19 @@ impl ClusterDescription {
             .collect()
     }
 
+    /// Returns the ids of the topics in which the consumer groups of this node have a position.
+    pub(super) fn read_topics(&self) -> Vec<Bytes> {
+        let metadata = self.router.image();
+        let mut topics = BTreeSet::new();
+        for image in self.router.led_group_images() {
+            for (_, group) in image.groups() {
+                let positions = group.positions(|name| metadata.topic(name).map(|topic| topic.id));
+                topics.extend(positions.into_keys().map(|at| at.topic));
+            }
+        }
+        topics.into_iter().map(|topic| Bytes::copy_from_slice(&topic.to_bytes())).collect()
+    }
+
     pub(super) fn led_groups(&self, partitions: &[LedPartition]) -> Vec<LedGroup> {
         let ends: HashMap<_, _> = partitions.iter().cloned().filter_map(PartitionCounts::from_wire).collect();
         let (metadata, mut groups) = (self.router.image(), Vec::new());
@@ -228,6 +275,12 @@ impl ClusterDescription {
         }
         groups
     }
+}
+
+fn ends_in(ends: &[(TopicPartition, LedPartition)], topics: &[Bytes]) -> Vec<LedPartition> {
+    let topics: BTreeSet<&[u8]> = topics.iter().map(|topic| &topic[..]).collect();
+    let wanted = ends.iter().filter(|(id, _)| topics.contains(&id.topic.to_bytes()[..]));
+    wanted.map(|(_, end)| end.clone()).collect()
 }
 
 #[cfg(test)]
