@@ -10,7 +10,7 @@ const MIB: usize = 1 << 20;
 fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
     run(async {
         let mut cluster = Cluster::of(3, Wire::Memory);
-        cluster.set("limits.catch_up_bytes_per_second", "4MiB");
+        cluster.set("limits.catch_up_bytes_per_second", "8MiB");
         cluster.start_all().await;
         let topic = cluster.create_topic("orders", 1, 3).await;
         cluster.append(&topic, 0, b"before").await;
@@ -19,7 +19,7 @@ fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
         cluster.kill(away).await;
         let large = vec![7; MIB];
         let mut end = None;
-        for _ in 0..40 {
+        for _ in 0..32 {
             end = Some(cluster.append(&topic, 0, &large).await);
         }
         let began = Instant::now();
@@ -32,8 +32,9 @@ fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
             cluster.append(&topic, 0, b"meanwhile").await;
             acknowledged += 1;
         }
-        // 16 MiB are free of the limit; the other 24 MiB take 4 MiB per second.
-        assert!(began.elapsed() >= Duration::from_secs(5), "{:?}", began.elapsed());
+        // 16 MiB are free of the limit; all but the last of the others take at most 8 MiB per second, and an eighth of that
+        // once the node has noticed the producer.
+        assert!(began.elapsed() >= Duration::from_millis(1_850), "{:?}", began.elapsed());
         assert!(acknowledged > 20, "{acknowledged} records while it was filled");
         cluster.stop_and_compare(&topic, 0).await;
     });

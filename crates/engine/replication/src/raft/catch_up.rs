@@ -4,12 +4,12 @@
 //! Owns: the rate, shared by all Raft groups of the node, and the decision which appends it applies to.
 //! Never: slows down a replica that keeps up, or buffers anything: the sender waits with its bytes.
 //!
-//! While producers write, the limit drops to a quarter, or to a little more than the rate of the producers if that is
+//! While producers write, the limit drops to an eighth, or to a little more than the rate of the producers if that is
 //! higher: a replica that is filled more slowly than its log grows never catches up.
 //!
 //! An append counts as catching up once the same replica was sent more than [`GRACE_BYTES`] in a row that the Raft
 //! group had already committed without it. A replica that keeps up receives entries before they are committed, and one
-//! that is only slightly slower than the others stays within the grace.
+//! that is only slightly slower than the others stays within the grace. A replica with an empty log has no grace.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,14 +24,15 @@ use crate::sync::lock;
 const GRACE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The burst that is allowed after idle time, as time at the current rate.
-const BURST: Duration = Duration::from_millis(100);
+const BURST: Duration = Duration::from_millis(5);
 
 /// The period over which the rate of the producers is measured.
 const WINDOW: Duration = Duration::from_secs(1);
-/// The rate of the producers, in bytes per second, below which the limit is not lowered.
+/// Below both of these rates, the limit is not lowered. The cluster's own entries stay below them.
 const IDLE_BYTES_PER_SECOND: u64 = 1024 * 1024;
+const IDLE_APPENDS_PER_SECOND: u64 = 20;
 /// The divisor of the limit while producers write.
-const BUSY_SHARE: u64 = 4;
+const BUSY_SHARE: u64 = 8;
 
 /// The catch-up limit of a node. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -56,18 +57,32 @@ struct State {
 #[derive(Debug, Default)]
 struct LiveTraffic {
     began: Option<Instant>,
+    /// Since then.
+    sum: Traffic,
+    per_second: Traffic,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Traffic {
     bytes: u64,
-    bytes_per_second: u64,
+    appends: u64,
 }
 
 impl LiveTraffic {
     fn note(&mut self, bytes: u64, now: Instant) {
+        self.end_window(now);
+        self.sum.bytes = self.sum.bytes.saturating_add(bytes);
+        self.sum.appends += 1;
+    }
+
+    /// Computes the rates anew if the window is over.
+    fn end_window(&mut self, now: Instant) {
         let took = now.duration_since(*self.began.get_or_insert(now));
         if took >= WINDOW {
-            let rate = u128::from(self.bytes) * 1_000_000 / took.as_micros().max(1);
-            *self = Self { began: Some(now), bytes: 0, bytes_per_second: u64::try_from(rate).unwrap_or(u64::MAX) };
+            let rate = |sum: u64| u64::try_from(u128::from(sum) * 1_000_000 / took.as_micros()).unwrap_or(u64::MAX);
+            let per_second = Traffic { bytes: rate(self.sum.bytes), appends: rate(self.sum.appends) };
+            *self = Self { began: Some(now), sum: Traffic::default(), per_second };
         }
-        self.bytes = self.bytes.saturating_add(bytes);
     }
 }
 
@@ -98,8 +113,8 @@ impl Inner {
     fn reserve_turn(&self, bytes: u64) -> Instant {
         let now = self.clock.instant();
         let mut state = lock(&self.state);
-        state.live.note(0, now);
-        let rate = self.rate_beside(state.live.bytes_per_second);
+        state.live.end_window(now);
+        let rate = self.rate_beside(state.live.per_second);
         let rested = now.checked_sub(BURST).unwrap_or(now);
         let turn = state.paid_until.map_or(rested, |paid| paid.max(rested));
         let micros = u128::from(bytes) * 1_000_000 / u128::from(rate);
@@ -107,12 +122,12 @@ impl Inner {
         turn
     }
 
-    /// Returns the limit, in bytes per second, while producers write `live` bytes per second.
-    fn rate_beside(&self, live: u64) -> u64 {
-        if live < IDLE_BYTES_PER_SECOND {
+    /// Returns the limit, in bytes per second, while producers write so much in a second.
+    fn rate_beside(&self, live: Traffic) -> u64 {
+        if live.bytes < IDLE_BYTES_PER_SECOND && live.appends < IDLE_APPENDS_PER_SECOND {
             return self.bytes_per_second_max;
         }
-        let above = live.saturating_add(live / 4);
+        let above = live.bytes.saturating_add(live.bytes / 4);
         above.max(self.bytes_per_second_max / BUSY_SHARE).clamp(1, self.bytes_per_second_max)
     }
 
@@ -133,6 +148,11 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) const fn new(rate: CatchUp) -> Self {
         Self { rate, late_bytes: AtomicU64::new(0) }
+    }
+
+    /// Notes that the replica is sent the log from its beginning.
+    pub(super) fn begin_filling(&self) {
+        self.late_bytes.store(GRACE_BYTES, Ordering::Relaxed);
     }
 
     /// Waits until an append of `bytes` may be sent. `is_late` means that the Raft group has committed all of it
@@ -180,13 +200,30 @@ mod tests {
         assert!((9.5..=10.1).contains(&took), "100 MiB at 10 MiB/s took {took} s");
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn small_replicas_that_are_filled_one_after_another_keep_the_rate() {
+        let rate = CatchUp::at(10 * MIB as u64, Clock::system());
+        let began = Clock::system().instant();
+        for _ in 0..21 {
+            let progress = Progress::new(rate.clone());
+            progress.begin_filling();
+            late(&progress, MIB).await;
+        }
+        assert!(began.elapsed() > Duration::from_millis(1_900), "{:?}", began.elapsed());
+    }
+
     #[test]
     fn producers_are_left_most_of_it_and_filling_still_ends() {
         let rate = CatchUp::at(256 * MIB as u64, Clock::system());
         let inner = rate.0.unwrap();
-        let beside = |live: usize| inner.rate_beside(live as u64) / MIB as u64;
+        let beside = |live: usize| inner.rate_beside(Traffic { bytes: live as u64, appends: 1 }) / MIB as u64;
+        assert_eq!(
+            inner.rate_beside(Traffic { bytes: 5_000, appends: 50 }),
+            32 * MIB as u64,
+            "small records count too"
+        );
         assert_eq!(beside(0), 256);
-        assert_eq!(beside(10 * MIB), 64);
+        assert_eq!(beside(10 * MIB), 32);
         assert_eq!(beside(100 * MIB), 125, "more than the log grows meanwhile");
         assert_eq!(beside(1_000 * MIB), 256);
     }
@@ -200,13 +237,13 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let inner = rate.0.clone().unwrap();
-        let measured = inner.state.lock().unwrap().live.bytes_per_second / MIB as u64;
+        let measured = inner.state.lock().unwrap().live.per_second.bytes / MIB as u64;
         assert!((90..=110).contains(&measured), "{measured} MiB/s of 100");
         tokio::time::sleep(3 * WINDOW).await;
         inner.reserve_turn(1);
         tokio::time::sleep(2 * WINDOW).await;
         inner.reserve_turn(1);
-        assert_eq!(inner.state.lock().unwrap().live.bytes_per_second, 0);
+        assert_eq!(inner.state.lock().unwrap().live.per_second.bytes, 0);
     }
 
     #[tokio::test(start_paused = true)]

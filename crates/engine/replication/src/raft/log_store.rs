@@ -51,7 +51,7 @@ use crate::clock::Clock;
 use crate::planted::{Bug, is_planted};
 use crate::runtime;
 
-/// The maximum size of the entries that one read for replication returns. One larger entry is returned whole.
+/// The maximum size of the new entries that are sent in one request, without a read of the log.
 pub(super) const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// The maximum number of entries that one read for replication returns. A run of joined entries counts as one.

@@ -5,10 +5,14 @@ use std::io;
 use highwater_storage::{EntryKind, ReadError};
 use highwater_types::LogIndex;
 
-use super::{LogStore, REPLICATE_BYTES_MAX, REPLICATE_ENTRIES_MAX, push_expanded};
+use super::{LogStore, REPLICATE_ENTRIES_MAX, push_expanded};
 use crate::raft::damage::{await_id, placeholder};
 use crate::raft::types::RaftEntry;
 use crate::runtime::blocking;
+
+/// The maximum size of the entries that one read returns. One larger entry is returned whole. Other requests wait while such a
+/// piece is sent and written, so it is small.
+const READ_BYTES_MAX: usize = 256 * 1024;
 
 impl LogStore {
     /// Returns the first entries of a range, as many as one request carries. They end before damage in a sealed segment,
@@ -18,7 +22,7 @@ impl LogStore {
         let mut step_max = REPLICATE_ENTRIES_MAX;
         loop {
             let end = below.min(next + step_max.min(REPLICATE_ENTRIES_MAX - count));
-            let read = match self.log.read_entries(LogIndex::new(next), LogIndex::new(end), REPLICATE_BYTES_MAX) {
+            let read = match self.log.read_entries(LogIndex::new(next), LogIndex::new(end), READ_BYTES_MAX) {
                 Err(ReadError::Corrupt(_)) if step_max > 1 => {
                     step_max = 1;
                     continue;
@@ -35,7 +39,7 @@ impl LogStore {
             for entry in read {
                 (next, count, bytes) = (entry.next_index().get(), count + 1, bytes + entry.payload.len());
                 // A run that ends after the range would be sent twice.
-                if !entries.is_empty() && (next > below || bytes > REPLICATE_BYTES_MAX) {
+                if !entries.is_empty() && (next > below || bytes > READ_BYTES_MAX) {
                     return Ok(entries);
                 }
                 push_expanded(&mut entries, entry, below)?;

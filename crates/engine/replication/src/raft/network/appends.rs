@@ -137,6 +137,10 @@ where
         let last = request.entries.last().map(|entry| entry.log_id()).or(prev);
         self.sent = last;
         let is_late = last <= request.leader_commit;
+        // The first entry of a log has only its members.
+        if is_late && prev.is_none_or(|prev| prev.index == 0) {
+            self.client.progress.begin_filling();
+        }
         let carries = !request.entries.is_empty();
         // Joined entries are small on the wire, but not in the memory of the replica.
         let expanded_bytes = request.entries.iter().filter_map(joined::run_of).count() * EXPANDED_ENTRY_BYTES;

@@ -167,7 +167,7 @@ pub(crate) struct ReplicaClient {
     target: NodeId,
     /// The lane of its appends.
     lane: Lane,
-    progress: Progress,
+    pub(super) progress: Progress,
     common: CommonEntries,
     core: OfCore,
     voters_loss: VotersLoss,
