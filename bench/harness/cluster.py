@@ -7,6 +7,7 @@ import signal
 import socket
 import statistics
 import struct
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -23,6 +24,10 @@ from .server import HOST, Server, anonymous_mib_of, port_of
 TIMEOUT_SECONDS = 180
 TOPIC_PARTITIONS = 200
 BUSY_PARTITIONS = 12
+REPLICAS_MAX = 100_000
+IMPORTED_QUEUES = 5_000
+OPENED_PER_SECOND = 400
+"""Somewhat less than the rate at which a node opens the logs that no client has asked for."""
 IDLE_SECONDS = 30
 """The longest pause between two samples of the console, so that a measurement includes one."""
 SAMPLES = 21
@@ -71,12 +76,20 @@ class Cluster:
             self.command(f"topic create idle-{number} --partitions {TOPIC_PARTITIONS}")
         return topics
 
+    def declare_queues(self, numbers: range) -> None:
+        """Declare durable queues of AMQP."""
+        queues = [{"name": f"queue-{number}", "vhost": "/", "durable": True} for number in numbers]
+        with tempfile.NamedTemporaryFile("w") as file:
+            json.dump({"queues": queues}, file)
+            file.flush()
+            self.command(f"amqp import {file.name}")
+
 
 @contextlib.contextmanager
 def started(binary: Path, data: Path, nodes: int, replicas: int) -> Iterator[Cluster]:
     """Run nodes that each have room for so many replicas."""
     with contextlib.closing(Server(data)) as server:
-        systems.highwater(server, binary, nodes, settings=f"[limits]\nreplicas = {replicas + 1000}\n")
+        systems.highwater(server, binary, nodes, settings=f"[limits]\nreplicas = {min(replicas + 1000, REPLICAS_MAX)}\n")
         wait_until_ready(binary, server)
         cluster = Cluster(binary, server)
         seconds_until(lambda: sum(not node["fenced"] for node in cluster.nodes()) == nodes)
@@ -139,13 +152,27 @@ def failover(cluster: Cluster, topics: int) -> Rows:
 
 
 def one_node(binary: Path, data: Path, share: float) -> Rows:
-    """Measure the start of a node with idle partitions."""
-    with started(binary, data, 1, int(100_000 * share)) as cluster:
-        topics = cluster.create_idle(int(100_000 * share))
-        cluster.server.kill_and_restart()
-        yield "one node: seconds from kill -9 to a write", cells.number(cluster.write(f"idle-{topics - 1}", 0))
+    """Measure the start of a node with idle queues."""
+    queues = int(100_000 * share)
+    with started(binary, data, 1, queues) as cluster:
+        began = time.monotonic()
+        for first in range(0, queues, IMPORTED_QUEUES):
+            cluster.declare_queues(range(queues)[first : first + IMPORTED_QUEUES])
+        yield "one node: seconds to declare the queues", cells.number(time.monotonic() - began)
         time.sleep(IDLE_SECONDS)
+        cluster.server.kill_and_restart()
+        yield "one node: seconds from kill -9 to a write", cells.number(cluster.write(f"queue-{queues - 1}", 0))
+        memory = []
+        for _ in range(queues // OPENED_PER_SECOND + IDLE_SECONDS):
+            memory.append(cluster.server.anonymous_mib())
+            time.sleep(1)
+        cpu = cluster.server.cpu_seconds()
+        time.sleep(IDLE_SECONDS)
+        yield "one node: idle, % of a core", cells.number(100 * (cluster.server.cpu_seconds() - cpu) / IDLE_SECONDS)
         yield "one node: anonymous MiB", cells.number(cluster.server.anonymous_mib())
+        yield "one node: highest anonymous MiB since the start", cells.number(max(memory))
+        known = cluster.request("GET", "/metrics").count(b"\nhighwater_partition_high_watermark{")
+        yield "one node: logs that it has opened since the start, %", cells.number(100 * known / queues)
 
 
 def scrape(binary: Path, data: Path, share: float) -> Rows:

@@ -207,7 +207,9 @@ impl LogService {
         if is_encoded {
             self.check_batch_headers(&topic, &batch).await?;
         }
-        Ok((TopicPartition { topic: topic.id, partition }, batch))
+        let id = TopicPartition { topic: topic.id, partition };
+        self.router.wake(id).await;
+        Ok((id, batch))
     }
 
     /// Queues a batch at the partition on this node; waits while the queue is full.

@@ -9,7 +9,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_api_core::metrics::{Family, Labels, Source, Value};
 use highwater_broker::partition::PartitionHandle;
-use highwater_broker::queues::Activity;
+use highwater_broker::queues::QueueTotals;
+use highwater_broker::router::Held;
 use highwater_groups::queue::{GroupId, Queue};
 use highwater_proto::v1::{self, QueueRole};
 
@@ -42,44 +43,36 @@ impl Source for QueueSource {
             let mut named = Named::new();
             let no_condition = v1::QueueCondition::default();
             let mut metrics = METRICS;
-            let mut activities = ACTIVITY_METRICS;
             let mut count = 0;
             let mut deleted =
                 Family::counter("queue_messages_deleted", "Messages that ended without an ack, by reason");
-            for (at, handle) in self.0.router.open_partitions() {
-                let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
-                    continue;
-                };
-                let queues = handle.queues().image();
-                for (group, queue) in queues.queues() {
+            for (at, held) in self.0.router.held_partitions() {
+                let Some(topic) = image.topic_by_id(at.topic) else { continue };
+                for reading in Reading::of_partition(&held) {
                     count += 1;
                     if count > GROUPS_MAX {
                         continue;
                     }
-                    let condition = conditions.get(&(topic.name.as_str(), group.as_str(), at.partition.get()));
+                    let group = reading.totals.group.as_str();
+                    let condition = conditions.get(&(topic.name.as_str(), group, at.partition.get()));
                     let condition = condition.copied().unwrap_or(&no_condition);
-                    let names = listing(&image, topic, group.as_str());
+                    named.add(listing(&image, topic, group), condition, at.partition.to_string());
                     let topic = topic.name.to_string();
                     let partition = at.partition.to_string();
-                    let place = [("topic", topic), ("partition", partition), ("group", group.to_string())];
-                    for (reason, messages) in queue.deleted_counts().into_iter().filter(|(_, messages)| *messages > 0) {
+                    let place = [("topic", topic), ("partition", partition), ("group", group.to_owned())];
+                    for (reason, messages) in &reading.totals.deleted {
                         let [topic, partition, group] = place.clone();
-                        deleted.push(Labels::new([topic, partition, group, ("reason", reason.to_owned())]), messages);
+                        deleted
+                            .push(Labels::new([topic, partition, group, ("reason", (*reason).to_owned())]), *messages);
                     }
                     let labels = Labels::new(place);
-                    let leased = handle.queues().activity().load(group).map_or(0, |load| load.leased as u64);
-                    let mut dead = queue.dead_count() as u64;
+                    let mut dead = reading.dead;
                     if condition.role() == QueueRole::DeadLetters {
-                        let open = handle.scope().call(|| handle.own_open_messages(group, queue));
-                        dead += open.unwrap_or(0).saturating_sub(leased);
+                        dead += reading.open.saturating_sub(reading.leased);
                     }
                     named.dead.push(labels.clone(), dead);
-                    named.add(names, condition, at.partition.to_string());
-                    for (family, reading) in &mut metrics {
-                        handle.scope().call(|| family.push(labels.clone(), reading(group, queue, &handle)));
-                    }
-                    for (family, reading) in &mut activities {
-                        family.push(labels.clone(), reading(handle.queues().activity(), group));
+                    for (family, value_of) in &mut metrics {
+                        family.push(labels.clone(), value_of(&reading));
                     }
                 }
                 tokio::task::coop::consume_budget().await;
@@ -89,7 +82,6 @@ impl Source for QueueSource {
             metrics
                 .into_iter()
                 .map(|(family, _)| family)
-                .chain(activities.map(|(family, _)| family))
                 .chain([deleted, named.dead, named.info, named.age, named.silence, named.stuck, omitted])
                 .collect()
         })
@@ -147,37 +139,67 @@ impl Named {
     }
 }
 
-/// Returns a value that only the leader knows about a queue group.
-type ActivityReading = fn(&Activity, &GroupId) -> Value;
+/// The numbers of a queue group in one partition.
+struct Reading {
+    totals: QueueTotals,
+    open: u64,
+    dead: u64,
+    leased: u64,
+    delayed: usize,
+    workers: u64,
+}
 
-const ACTIVITY_METRICS: [(Family, ActivityReading); 2] = [
-    (Family::gauge("queue_messages_delayed", "Open messages that are known not to be due yet"), |activity, group| {
-        activity.load(group).map_or(0, |load| load.delayed).into()
-    }),
-    (
-        Family::gauge("queue_workers", "Workers that are connected, or have polled within a minute"),
-        |activity, group| u64::from(activity.workers(group).all).into(),
-    ),
-];
+impl Reading {
+    /// Returns nothing for a partition that this node does not lead.
+    fn of_partition(held: &Held) -> Vec<Self> {
+        match held {
+            Held::Open(handle) if !handle.leadership().serves_writes => Vec::new(),
+            Held::Open(handle) => {
+                let image = handle.queues().image();
+                let read = || image.queues().map(|(group, queue)| Self::of(handle, group, queue)).collect();
+                handle.scope().call(read).unwrap_or_default()
+            }
+            Held::Dormant(summary) => {
+                let of_empty = |totals| Self { totals, open: 0, dead: 0, leased: 0, delayed: 0, workers: 0 };
+                summary.queues.iter().cloned().map(of_empty).collect()
+            }
+        }
+    }
 
-/// Returns a value of a queue, given its partition.
-type Reading = fn(&GroupId, &Queue, &PartitionHandle) -> Value;
+    fn of(handle: &PartitionHandle, group: &GroupId, queue: &Queue) -> Self {
+        let activity = handle.queues().activity();
+        let load = activity.load(group);
+        Self {
+            totals: QueueTotals::of(group, queue),
+            open: handle.own_open_messages(group, queue),
+            dead: queue.dead_count() as u64,
+            leased: load.map_or(0, |load| load.leased as u64),
+            delayed: load.map_or(0, |load| load.delayed),
+            workers: activity.workers(group).all.into(),
+        }
+    }
+}
 
-const METRICS: [(Family, Reading); 5] = [
-    (
-        Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"),
-        |group, queue, partition| partition.own_open_messages(group, queue).into(),
-    ),
-    (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |_, queue, _| {
-        queue.pause().is_some().into()
+type ValueOf = fn(&Reading) -> Value;
+
+const METRICS: [(Family, ValueOf); 7] = [
+    (Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"), |it| {
+        it.open.into()
     }),
-    (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |_, queue, _| {
-        queue.counts().0.into()
+    (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |it| {
+        it.totals.is_paused.into()
     }),
-    (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |_, queue, _| {
-        queue.counts().1.into()
+    (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |it| {
+        it.totals.acked.into()
     }),
-    (Family::counter("queue_messages_trimmed", "Messages that the log lost before they were done"), |_, queue, _| {
-        queue.counts().2.into()
+    (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |it| {
+        it.totals.dropped.into()
+    }),
+    (Family::counter("queue_messages_trimmed", "Messages that the log lost before they were done"), |it| {
+        it.totals.trimmed.into()
+    }),
+    (Family::gauge("queue_messages_delayed", "Open messages that are known not to be due yet"), |it| it.delayed.into()),
+    (Family::gauge("queue_workers", "Workers that are connected, or have polled within a minute"), |it| {
+        it.workers.into()
     }),
 ];

@@ -3,6 +3,7 @@
 use highwater_api_core::{ApiError, Result};
 use highwater_api_log::stream_topics::{NAME_BYTES_MAX, key_of, topic_of_key};
 use highwater_api_topology::Declarations;
+use highwater_broker::router::Held;
 use highwater_metadata::{Access, MetadataImage, SQS_GROUP, Topic};
 use highwater_notation::shown::{printable, shell_word};
 use highwater_notation::text::count;
@@ -70,8 +71,8 @@ impl QueueService {
             .collect();
         let leaderless = summary.topics.iter().filter(|(_, counts)| counts.leaderless > 0);
         for topic in leaderless.filter_map(|(name, _)| image.topic(name)) {
-            let here = self.router.open_partition(TopicPartition { topic: topic.id, partition: PartitionId::new(0) });
-            let here = here.map(|partition| partition.queues().image());
+            let here = self.router.held_partition(TopicPartition { topic: topic.id, partition: PartitionId::new(0) });
+            let here = here.and_then(Held::open).map(|partition| partition.queues().image());
             let stored = here.iter().flat_map(|it| it.queues()).map(|(group, _)| group.as_str());
             let named = image.topology().queues_on(topic.id).map(|queue| queue.group());
             let declared = named.chain([SQS_GROUP]).filter(|it| Declared::of(&image, topic.id, it).is_some());

@@ -62,6 +62,7 @@ pub(crate) fn node_options(
         sync_filesystem: config.data.sync_filesystem,
         scrub: config.data.scrub,
         open_segments_max: config.limits.open_segments,
+        open_replicas_max: config.limits.open_replicas,
         catch_up_bytes_per_second: config.limits.catch_up_bytes_per_second,
         shutdown_grace: config.node.shutdown_grace,
         clock: Clock::system(),

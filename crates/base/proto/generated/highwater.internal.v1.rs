@@ -431,6 +431,9 @@ pub struct DescribeReplicas {
     /// Request the topics in which the node's consumer groups have a position. Needs feature level 26.
     #[prost(bool, tag = "14")]
     pub with_read_topics: bool,
+    /// Request also the replicas whose logs have not been open since the node started. They have no offsets or sizes.
+    #[prost(bool, tag = "15")]
+    pub with_unopened: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicasDescribed {

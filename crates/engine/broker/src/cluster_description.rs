@@ -268,6 +268,7 @@ impl ClusterDescription {
 
     /// Answers the request of another node.
     pub(crate) async fn answer(&self, request: &DescribeReplicas) -> ReplicasDescribed {
+        self.router.wake_unknown(request.keys.iter().filter_map(|key| wire::partition(key))).await;
         if request.with_disk_use {
             let (logs, now) = (self.local.logs(&request.keys), self.clock.now());
             self.ask_disk(move || logs.into_iter().for_each(|log| log.measure_disk(now))).await;
@@ -275,7 +276,11 @@ impl ClusterDescription {
         let queue_findings = if request.with_queue_findings { self.queue_findings().await } else { Vec::new() };
         let coordinator_offsets =
             if request.with_lowest_offsets { self.coordinator_offsets(&request.keys).await } else { Vec::new() };
-        let mut replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
+        // These come first, so that a replica that is opened meanwhile is not missing.
+        let mut replicas = if request.with_unopened { self.local.describe_unopened() } else { Vec::new() };
+        if !request.only_node {
+            replicas.extend(self.local.describe(&request.keys).replicas);
+        }
         if request.with_holes {
             self.add_holes(&mut replicas);
         }

@@ -27,8 +27,10 @@ mod index;
 mod retained;
 mod scan;
 mod standby;
+mod totals;
 mod weight;
 
+pub use self::totals::QueueTotals;
 pub use activity::{Activity, Lent, Loans, OpenStream, WorkerCount};
 pub(crate) use decider::{QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 pub use error::QueueError;

@@ -4,9 +4,10 @@
 //! other parts publish. If a partition is elsewhere, the error names a node to try instead; the router never retries or
 //! forwards.
 
+mod dormant;
 mod stopped;
+mod table;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,16 +17,15 @@ use highwater_storage::Log;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
 
+pub(crate) use self::dormant::Dormant;
+pub use self::dormant::{Held, PartitionSummary};
 pub(crate) use self::stopped::StoppedReplicas;
+pub(crate) use self::table::PartitionTable;
 use crate::coordinator::CoordinatorHandle;
 use crate::disk_gate::DiskGate;
 use crate::partition::PartitionHandle;
 use crate::raft::Replica;
 use crate::shortage::Shortage;
-
-/// The Raft groups that run on this node, by topic id, because a topic that is created again under the same name is a
-/// different one.
-pub(crate) type OpenPartitions = HashMap<TopicPartition, Open>;
 
 /// The kind of Raft group that runs on this node for a partition of the image.
 #[derive(Clone, Debug)]
@@ -81,7 +81,7 @@ impl Open {
 pub struct Router {
     node: NodeId,
     image: watch::Receiver<Arc<MetadataImage>>,
-    partitions: watch::Receiver<OpenPartitions>,
+    partitions: watch::Receiver<PartitionTable>,
     pub(crate) stopped: StoppedReplicas,
     disk_gate: DiskGate,
     shortage: Shortage,
@@ -152,7 +152,7 @@ impl Router {
     pub(crate) fn new(
         node: NodeId,
         image: watch::Receiver<Arc<MetadataImage>>,
-        partitions: watch::Receiver<OpenPartitions>,
+        partitions: watch::Receiver<PartitionTable>,
         disk_gate: DiskGate,
         shortage: Shortage,
     ) -> Self {
@@ -215,7 +215,7 @@ impl Router {
     ) -> Result<T, RouteError> {
         let found = self.topic(topic)?;
         let id = TopicPartition { topic: found.id, partition };
-        if let Some(handle) = self.partitions.borrow().get(&id).and_then(wanted) {
+        if let Some(handle) = self.partitions.borrow().for_use(id).and_then(wanted) {
             return Ok(handle);
         }
         let topic = topic.clone();
@@ -237,7 +237,7 @@ impl Router {
 
     /// Returns the partition or the coordinator with this id, if it is open here.
     pub(crate) fn opened(&self, id: TopicPartition) -> Option<Open> {
-        self.partitions.borrow().get(&id).cloned()
+        self.partitions.borrow().for_use(id).cloned()
     }
 
     /// Returns the leader of a partition or a coordinator, if it has a replica here that knows one.
@@ -254,12 +254,16 @@ impl Router {
 
     /// Returns the handle of a partition by its id, if it runs on this node.
     pub fn open_partition(&self, id: TopicPartition) -> Option<PartitionHandle> {
-        self.partitions.borrow().get(&id).and_then(Open::partition).cloned()
+        self.partitions.borrow().for_use(id).and_then(Open::partition).cloned()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.open_count() == 0 && self.dormant_count() == 0
     }
 
     /// Returns the number of partitions that run on this node.
     pub(crate) fn open_count(&self) -> usize {
-        self.partitions.borrow().len()
+        self.partitions.borrow().open.len()
     }
 
     /// Returns all partitions with records that run on this node, sorted by id.
@@ -273,7 +277,7 @@ impl Router {
         is_wanted: impl Fn(TopicPartition, &PartitionHandle) -> bool,
     ) -> Vec<(TopicPartition, PartitionHandle)> {
         let partitions = self.partitions.borrow();
-        let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.partition()?)));
+        let open = partitions.open.iter().filter_map(|(id, open)| Some((*id, open.partition()?)));
         let wanted = open.filter(|(id, handle)| handle.scope().call(|| is_wanted(*id, handle)).unwrap_or(false));
         let mut open: Vec<_> = wanted.map(|(id, handle)| (id, handle.clone())).collect();
         open.sort_unstable_by_key(|(id, _)| *id);
@@ -283,28 +287,28 @@ impl Router {
     /// Returns all coordinators that run on this node, sorted by id.
     pub fn open_coordinators(&self) -> Vec<(TopicPartition, CoordinatorHandle)> {
         let partitions = self.partitions.borrow();
-        let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.coordinator()?.clone())));
+        let open = partitions.open.iter().filter_map(|(id, open)| Some((*id, open.coordinator()?.clone())));
         let mut open: Vec<_> = open.collect();
         open.sort_unstable_by_key(|(id, _)| *id);
         open
     }
 
-    /// Returns whether a partition or coordinator with this id runs on this node.
+    /// Returns whether a partition or coordinator with this id runs on this node, or will at its next use.
     pub fn is_open(&self, id: TopicPartition) -> bool {
-        self.partitions.borrow().contains_key(&id)
+        self.partitions.borrow().contains(id)
     }
 
     /// Waits until this node has opened its partitions of a topic, so that a client can use a topic right after its
     /// creation. Gives up after `timeout`; the topic exists regardless.
     pub async fn wait_until_open(&self, topic: TopicId, timeout: Duration) {
-        let is_open = |partitions: &OpenPartitions| {
+        let is_open = |partitions: &PartitionTable| {
             // A topic that was deleted again is not waited for.
             self.image.borrow().topic_by_id(topic).is_none_or(|topic| {
                 topic
                     .numbered_partitions()
                     .filter(|(_, assignment)| assignment.replicas.contains(&self.node))
                     .map(|(partition, _)| TopicPartition { topic: topic.id, partition })
-                    .all(|id| partitions.contains_key(&id) || self.stopped.lock().contains(&id))
+                    .all(|id| partitions.contains(id) || self.stopped.lock().contains(&id))
             })
         };
         let mut partitions = self.partitions.clone();

@@ -24,6 +24,7 @@ use highwater_api_relay::mailbox::Mailbox;
 use highwater_api_relay::protocol::{Address, Inbound, turn_away};
 use highwater_broker::partition::PartitionHandle;
 use highwater_broker::planted::{self, Site};
+use highwater_broker::router::Held;
 use highwater_metadata::MetadataImage;
 use highwater_routing::topology::{Home, Queue, QueueKind};
 use highwater_runtime::admission::{ByteBudget, Holder};
@@ -198,7 +199,14 @@ impl AmqpService {
             }
             Home::Topic(topic) => topic,
         };
-        let handle = self.router.open_partition(TopicPartition { topic, partition });
+        let id = TopicPartition { topic, partition };
+        let handle = match self.router.held_partition(id) {
+            Some(Held::Open(handle)) => Some(handle),
+            // A dormant partition has no messages. It is opened only to let its queue expire, or to create the queue's group.
+            Some(Held::Dormant(summary)) if !summary.has_group(queue.group()) => self.router.open_partition(id),
+            _ if options.expires_ms.is_some() => self.router.open_partition(id),
+            _ => None,
+        };
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
         handle.scope().call(|| has_work(&self.router.image(), queue, handle.clone())).unwrap_or(false)
     }

@@ -99,11 +99,11 @@ pub async fn leaders(service: &LogService, partitions: impl IntoIterator<Item = 
 /// Returns the disk usage of this node.
 pub fn disk_usage(service: &LogService) -> DiskUsage {
     let image = service.router.image();
-    let replicas = service.router.open_partitions().into_iter().filter_map(|(id, handle)| {
+    let replicas = service.router.held_partitions().into_iter().filter_map(|(id, held)| {
         let topic = image.topic_by_id(id.topic).filter(|topic| !topic.is_internal())?;
-        let marks = handle.watermarks();
+        let marks = held.watermarks();
         let lag_records = marks.committed.records_since(marks.log_end);
-        Some(ReplicaUsage { topic: topic.name.clone(), id, size_bytes: handle.size_bytes(), lag_records })
+        Some(ReplicaUsage { topic: topic.name.clone(), id, size_bytes: held.size_bytes(), lag_records })
     });
     let gate = service.router.disk_gate();
     let is_leaving = image.member(service.router.node()).is_some_and(|own| own.state == NodeState::Decommissioning);

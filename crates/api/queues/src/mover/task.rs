@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_api_core::{Result, locked};
+use highwater_broker::router::Held;
 use highwater_metadata::{SQS_GROUP, SqsQueue};
 use highwater_types::TopicPartition;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -30,8 +31,8 @@ impl QueueService {
             sleep(CHECK_INTERVAL).await;
             for source in self.router.image().sqs_queues().filter(|queue| has_mover(queue)) {
                 for id in self.partitions_of_topic(source.topic) {
-                    if let Some(Ok(queue)) = self.router.open_partition(id).map(|it| LocalQueue::of_node(it, SQS_GROUP))
-                    {
+                    let open = self.router.held_partition(id).and_then(Held::open);
+                    if let Some(Ok(queue)) = open.map(|it| LocalQueue::of_node(it, SQS_GROUP)) {
                         self.router.scope_of(id).call(|| self.start_mover(id, &queue));
                     }
                 }
@@ -53,7 +54,7 @@ impl QueueService {
         let image = self.router.image();
         let sources: Vec<_> = image.sqs_queues().flat_map(|queue| self.partitions_of_topic(queue.topic)).collect();
         for id in sources {
-            if let Some(partition) = self.router.open_partition(id)
+            if let Some(Held::Open(partition)) = self.router.held_partition(id)
                 && let Ok(queue) = LocalQueue::of_node(partition, SQS_GROUP)
             {
                 let Some((_, ended)) = self.start_mover(id, &queue) else { continue };

@@ -59,7 +59,8 @@ impl AdminService {
         {
             return Err(ControllerError::Refused(CommandError::UnknownNode { node }).into());
         }
-        let parts = DescribeReplicas { with_queue_findings: without.is_none(), ..Default::default() };
+        let parts =
+            DescribeReplicas { with_queue_findings: without.is_none(), with_unopened: true, ..Default::default() };
         let described = self.cluster_description.described_with(None, parts).await;
         let queues = self.queue_health(&described);
         let mirrors =

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use highwater_api_core::convert::acks_of;
 use highwater_api_log::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
 use highwater_api_log::local_replica::LocalReplica;
@@ -118,6 +118,9 @@ impl Client {
     /// acknowledgements.
     pub fn append(&self, request: Append) -> BoxFuture<'_, Vec<(FetchTopic, Vec<Queued>)>> {
         Box::pin(async move {
+            if self.0.router.dormant_count() > 0 {
+                Box::pin(self.wake_written(&request)).await;
+            }
             let terms = self.terms_of(&request).await;
             let Append { topics, mut permit, .. } = request;
             self.0.pay(QuotaKind::ProducerByteRate, || batches(&topics).map(Bytes::len).sum()).await;
@@ -142,6 +145,17 @@ impl Client {
             }
             queued
         })
+    }
+
+    /// Waits until the logs are open. A client that wants no acknowledgement would not repeat a refused batch.
+    async fn wake_written(&self, request: &Append) {
+        let mut written = Vec::new();
+        for (topic, batches) in &request.topics {
+            let Ok(name) = self.permitted_name_of(ACTION, Operation::Write, topic) else { continue };
+            let numbers = batches.iter().filter_map(|(partition, _)| u32::try_from(*partition).ok());
+            written.extend(numbers.filter_map(|number| self.0.partition_id(name.as_str(), number).ok()));
+        }
+        join_all(written.into_iter().map(|id| self.0.router.wake(id))).await;
     }
 
     /// Returns the local replica of a partition, given the name that was found for its topic.

@@ -8,7 +8,7 @@
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::RemotePart;
 use highwater_broker::raft::Leadership;
-use highwater_broker::router::Router;
+use highwater_broker::router::{Held, PartitionSummary, Router};
 use highwater_runtime as runtime;
 use highwater_runtime::admission::ByteBudget;
 use highwater_storage::Identity;
@@ -49,6 +49,8 @@ struct Reading {
     readers_budget_bytes: usize,
     /// True if this node is the controller.
     leads_metadata: bool,
+    /// The number of partitions whose logs are closed.
+    dormant: usize,
     /// The partitions that this node holds.
     partitions: Vec<PartitionReading>,
 }
@@ -103,16 +105,23 @@ impl NodeSource {
             readers_held_bytes: self.readers.total().saturating_sub(self.readers.available()),
             readers_budget_bytes: self.readers.total(),
             leads_metadata: self.metadata.borrow().is_leader,
+            dormant: self.router.dormant_count(),
             partitions: self.partitions(),
         }
     }
 
     fn partitions(&self) -> Vec<PartitionReading> {
         let image = self.router.image();
-        let open = self.router.open_partitions().into_iter();
-        let readings = open.filter_map(|(id, handle)| {
+        let held = self.router.held_partitions().into_iter();
+        let readings = held.filter_map(|(id, held)| {
             // A topic that is being deleted no longer has a name.
             let topic = image.topic_by_id(id.topic)?;
+            let handle = match held {
+                Held::Open(handle) => handle,
+                Held::Dormant(summary) => {
+                    return Some(PartitionReading::of_dormant(&topic.name, id.partition, &summary));
+                }
+            };
             handle.scope().call(|| PartitionReading {
                 topic: topic.name.clone(),
                 remote: topic.settings.tiering().map(|_| handle.remote_part()),
@@ -128,6 +137,25 @@ impl NodeSource {
             })
         });
         readings.collect()
+    }
+}
+
+impl PartitionReading {
+    fn of_dormant(topic: &TopicName, partition: PartitionId, summary: &PartitionSummary) -> Self {
+        let size_bytes = summary.counts.size_bytes;
+        Self {
+            topic: topic.clone(),
+            remote: None,
+            partition,
+            watermarks: summary.watermarks,
+            last_stable: summary.watermarks.committed,
+            compacted_below: Offset::ZERO,
+            missing_from: None,
+            size_bytes,
+            disk_bytes: summary.counts.disk_bytes.unwrap_or(size_bytes),
+            is_leader: true,
+            epoch: summary.term().into(),
+        }
     }
 }
 
@@ -171,6 +199,8 @@ impl Reading {
                 .of(self.leads_metadata),
             Family::gauge("partitions_held", "Partitions of which this node has a replica").of(self.partitions.len()),
             Family::gauge("partitions_led", "Partitions that this node leads").of(led),
+            Family::gauge("partitions_dormant", "Partitions whose logs are closed until their next use")
+                .of(self.dormant),
         ];
         families.extend(of_partitions(&self.partitions));
         families
@@ -301,6 +331,7 @@ mod tests {
             readers_held_bytes: 7,
             readers_budget_bytes: 32,
             leads_metadata: true,
+            dormant: 0,
             partitions: vec![partition(0, true), partition(1, false)],
         }
     }

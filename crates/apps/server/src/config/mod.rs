@@ -269,6 +269,8 @@ pub struct LimitsConfig {
     pub streams_per_connection: u32,
     /// Partition replicas that the node may hold.
     pub replicas: usize,
+    /// The number of open replicas above which unused ones are closed.
+    pub open_replicas: usize,
     /// The speed at which the node updates replicas that are far behind, in bytes per second.
     pub catch_up_bytes_per_second: u64,
     /// The longest pause between the bytes of a request.

@@ -383,9 +383,12 @@ options! {
         /// Each replica counts as 256 KiB of memory, and an open file while it is written to. "auto": as many as
         /// half of the memory beyond `limits.memory_bytes` and the open file limit allow.
         replicas: Auto<u32> = "\"auto\"";
+        /// The number of open replicas above which this node closes the logs of unused partitions that have one replica,
+        /// from 0 to 100000. They are opened again at their next use.
+        open_replicas: u32 = "10000";
         /// The rate limit, in bytes per second, at which this node sends data to lagging replicas of the partitions
         /// that it leads: new ones, and those of a node that was down. All of them share it; in-sync replicas are not
-        /// throttled. While producers write, only a quarter of it is used, or slightly more than they write. From 1MiB
+        /// throttled. While producers write, only an eighth of it is used, or slightly more than they write. From 1MiB
         /// to 1TiB.
         catch_up_bytes_per_second: ByteSize = "\"256MiB\"";
         /// The maximum idle time while a request is being received, from 1s to 10m. After it, the request is dropped

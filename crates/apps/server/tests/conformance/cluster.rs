@@ -13,7 +13,7 @@ use highwater_runtime::clock::Clock;
 use highwater_service::Client;
 use highwater_tests::Dice;
 use highwater_tests::wait::until;
-use highwater_types::PartitionId;
+use highwater_types::{PartitionId, TopicPartition};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::{sleep, timeout};
@@ -214,6 +214,13 @@ impl Cluster {
 
     pub(super) fn leader_of(&self, topic: &str, partition: u32) -> Option<usize> {
         let term = |number| {
+            // Looking up the replica would open it.
+            let router = self.machine(number).serving()?.router;
+            let id =
+                TopicPartition { topic: router.image().topic_named(topic)?.id, partition: PartitionId::new(partition) };
+            if let Some(term) = router.dormant_term(id) {
+                return Some((term, number));
+            }
             Some(self.replica_of(number, topic, partition)?.leadership())
                 .filter(|led| led.serves_writes)
                 .map(|led| (led.term, number))

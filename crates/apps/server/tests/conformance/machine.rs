@@ -41,6 +41,8 @@ pub(super) struct Machine {
     pub(super) clock_ahead_ms: i64,
     /// Unless this is set, a replica that stops by a panic fails the test.
     pub(super) expects_panics: bool,
+    /// The value of `limits.open_replicas` at the next start.
+    pub(super) open_replicas_max: usize,
     options: ClusterOptions,
     network: MemoryNetwork,
     pub(super) disk: SimDisk,
@@ -86,6 +88,7 @@ impl Machine {
             power: Power::On,
             clock_ahead_ms: 0,
             expects_panics: false,
+            open_replicas_max: usize::MAX,
             options,
             network,
             disk: SimDisk::new(dice.roll()),
@@ -169,6 +172,7 @@ impl Machine {
             disk: Arc::new(self.disk.clone()),
             clock: clock.clone(),
             free_bytes_min: Some(FLOOR_BYTES),
+            open_replicas_max: self.open_replicas_max,
             tier: self.tier(),
             cluster: self.options.clone(),
             network: links,

@@ -18,6 +18,7 @@ use highwater_types::{FeatureLevel, Holes, NodeId, Offset, OffsetRange, TopicId,
 use super::known_counts::Known;
 use super::{ClusterDescription, wire};
 use crate::partition::PartitionHandle;
+use crate::router::Held;
 
 /// The time for which a scrape waits for other nodes.
 const HELD_TIMEOUT: Duration = Duration::from_millis(700);
@@ -73,6 +74,16 @@ impl PartitionCounts {
             disk_bytes: handle.log().disk_bytes(),
             queues: queues.collect(),
         }
+    }
+
+    /// Returns the counts of a partition whose log is about to be closed. Workers that have polled it will be forgotten.
+    pub(crate) fn of_unused(handle: &PartitionHandle) -> Self {
+        let mut counts = Self::of(handle, true);
+        for queue in &mut counts.queues {
+            queue.workers = Some(0);
+            queue.pinned_workers = 0;
+        }
+        counts
     }
 
     fn from_wire(led: LedPartition) -> Option<(TopicPartition, Self)> {
@@ -164,8 +175,8 @@ impl ClusterDescription {
     /// holes before it. A partition is left out if no such replica answers.
     pub async fn holes(&self, mut ends: HashMap<TopicPartition, Offset>) -> HashMap<TopicPartition, Holes> {
         let local = |(id, end): (&TopicPartition, &Offset)| {
-            let handle = self.router.open_partition(*id).filter(|local| local.watermarks().committed >= *end)?;
-            handle.scope().call(|| (*id, handle.holes()))
+            let held = self.router.held_partition(*id).filter(|local| local.watermarks().committed >= *end)?;
+            Some((*id, holes_of(held)?))
         };
         let mut found: HashMap<TopicPartition, Holes> = ends.iter().filter_map(local).collect();
         ends.retain(|id, _| !found.contains_key(id));
@@ -221,9 +232,8 @@ impl ClusterDescription {
     /// Adds the holes to the descriptions of this node's replicas.
     pub(super) fn add_holes(&self, replicas: &mut [ReplicaDescription]) {
         for replica in replicas {
-            let handle = wire::partition(&replica.key).and_then(|id| self.router.open_partition(id));
-            replica.holes =
-                handle.and_then(|handle| handle.scope().call(|| handle.holes().to_numbers())).unwrap_or_default();
+            let held = wire::partition(&replica.key).and_then(|id| self.router.held_partition(id));
+            replica.holes = held.and_then(holes_of).map(|holes| holes.to_numbers()).unwrap_or_default();
         }
     }
 
@@ -235,10 +245,14 @@ impl ClusterDescription {
     }
 
     pub(super) fn led_partitions(&self, with_holes: bool) -> Vec<LedPartition> {
-        let partitions = self.router.open_partitions();
-        let led = partitions.iter().filter(|(_, handle)| handle.leadership().serves_writes);
-        led.filter_map(|(id, handle)| handle.scope().call(|| PartitionCounts::of(handle, with_holes).into_wire(*id)))
-            .collect()
+        let counts_of = |held: Held| match held {
+            Held::Open(handle) if !handle.leadership().serves_writes => None,
+            Held::Open(handle) => handle.scope().call(|| PartitionCounts::of(&handle, with_holes)),
+            Held::Dormant(summary) if with_holes => Some(summary.counts.clone()),
+            Held::Dormant(summary) => Some(PartitionCounts { holes: Holes::default(), ..summary.counts.clone() }),
+        };
+        let held = self.router.held_partitions().into_iter();
+        held.filter_map(|(id, held)| Some(counts_of(held)?.into_wire(id))).collect()
     }
 
     /// Returns the ids of the topics in which the consumer groups of this node have a position.
@@ -274,6 +288,13 @@ impl ClusterDescription {
             }
         }
         groups
+    }
+}
+
+fn holes_of(held: Held) -> Option<Holes> {
+    match held {
+        Held::Open(handle) => handle.scope().call(|| handle.holes()),
+        Held::Dormant(summary) => Some(summary.counts.holes.clone()),
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::{ANSWER_TIMEOUT, ClusterDescription, wire};
 use crate::partition::partition_of;
 use crate::raft::PeerNetwork;
+use crate::router::Held;
 
 /// The time for which a leader is remembered.
 const VALID_FOR: Duration = Duration::from_secs(10);
@@ -80,7 +81,11 @@ impl ClusterDescription {
         let mut leaders = Leaders::new();
         let mut unknown = Vec::new();
         for id in partitions {
-            let found = match self.router.open_partition(id) {
+            if let Some(term) = self.router.dormant_term(id) {
+                leaders.insert(id, (self.router.node(), term.into()));
+                continue;
+            }
+            let found = match self.router.held_partition(id).and_then(Held::open) {
                 Some(handle) => {
                     let led = handle.leadership();
                     if led.leader.is_none_or(|leader| !up.contains(&leader)) {

@@ -12,7 +12,7 @@ use highwater_types::{Offset, PartitionId, TopicId, TopicPartition};
 
 use super::*;
 use crate::disk_gate::DiskGate;
-use crate::router::{OpenPartitions, Router};
+use crate::router::{PartitionTable, Router};
 use crate::test_rig::{KEY, NODE, Rig};
 
 struct Running {
@@ -33,7 +33,7 @@ impl Running {
         let router = Router::new(
             NODE,
             images.subscribe(),
-            watch::channel(OpenPartitions::new()).1,
+            watch::channel(PartitionTable::default()).1,
             DiskGate::without_floor(),
             Default::default(),
         );

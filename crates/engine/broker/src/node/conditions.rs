@@ -30,7 +30,7 @@ use crate::disk_gate::DiskGate;
 use crate::pace::Pace;
 use crate::peer::Peers;
 use crate::raft::Replica;
-use crate::router::OpenPartitions;
+use crate::router::PartitionTable;
 use crate::runtime::is_simulated;
 
 /// The interval at which the conditions are checked.
@@ -101,7 +101,7 @@ pub(super) struct Signs {
     pub(super) data: Arc<DataDir>,
     pub(super) gate: DiskGate,
     pub(super) probe: DiskProbe,
-    pub(super) partitions: watch::Receiver<OpenPartitions>,
+    pub(super) partitions: watch::Receiver<PartitionTable>,
     pub(super) peers: Peers,
     pub(super) upkeep: Upkeep,
 }
@@ -156,7 +156,7 @@ impl Conditions {
 
     fn check(&mut self, now: Instant) {
         let is_full = self.check_disk(now);
-        let here = self.signs.partitions.borrow().len();
+        let here = self.signs.partitions.borrow().open.len();
         if self.pace.is_due(here, self.lacking > 0) {
             self.lacking = self.without_majority();
         }
@@ -230,7 +230,7 @@ impl Conditions {
     /// Returns the number of partitions here whose replicas have no majority.
     fn without_majority(&self) -> usize {
         let partitions = self.signs.partitions.borrow();
-        partitions.values().filter(|open| !self.has_majority(open.replica())).count()
+        partitions.open.values().filter(|open| !self.has_majority(open.replica())).count()
     }
 
     /// Returns whether a replica leads a majority, or its leader is alive. Without a majority, no other leader is elected

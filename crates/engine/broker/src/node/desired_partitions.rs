@@ -85,14 +85,20 @@ pub(super) fn desired_among<'a>(
         for (partition, assignment) in topic.numbered_partitions() {
             if assignment.holds(node) {
                 let id = TopicPartition { topic: topic.id, partition };
-                let (topic, assignment) = (Arc::clone(topic), assignment.clone());
-                let is_restored = topic.origin.as_ref().is_some_and(|origin| origin.voters(partition).is_some());
-                let bootstrap = if is_restored { Bootstrap::Wait } else { bootstrap(image, &assignment, node) };
-                desired.insert(id, DesiredPartition { id, topic, assignment, bootstrap });
+                desired.extend(desired_partition(image, node, id).map(|one| (id, one)));
             }
         }
     }
     desired
+}
+
+/// Returns one partition, if the image places it on `node`.
+pub(super) fn desired_partition(image: &MetadataImage, node: NodeId, id: TopicPartition) -> Option<DesiredPartition> {
+    let topic = Arc::clone(image.topic_by_id(id.topic)?);
+    let assignment = topic.partition(id.partition).filter(|assignment| assignment.holds(node))?.clone();
+    let is_restored = topic.origin.as_ref().is_some_and(|origin| origin.voters(id.partition).is_some());
+    let bootstrap = if is_restored { Bootstrap::Wait } else { bootstrap(image, &assignment, node) };
+    Some(DesiredPartition { id, topic, assignment, bootstrap })
 }
 
 /// Returns the behaviour of a replica on `node`.

@@ -8,7 +8,7 @@ use highwater_types::shares::is_within_share;
 
 use crate::cluster_description::ClusterDescription;
 use crate::controller::health::NodeProblem;
-use crate::router::Router;
+use crate::router::{self, Router};
 use crate::runtime::blocking;
 
 /// The most holders that health names.
@@ -63,11 +63,14 @@ fn takes_moves(held: u64, free: u64) -> bool {
 
 fn holders(router: &Router) -> BTreeMap<TopicHolder, Held> {
     let (image, mut holders) = (router.image(), BTreeMap::<_, Held>::new());
-    for (id, handle) in router.open_partitions() {
+    for (id, partition) in router.held_partitions() {
         // Without logins, every client may delete the topics of the others anyway.
         if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
             let held = holders.entry(topic.holder()).or_default();
-            held.bytes += handle.scope().call(|| handle.allocated_bytes()).unwrap_or(0);
+            held.bytes += match partition {
+                router::Held::Open(handle) => handle.scope().call(|| handle.allocated_bytes()).unwrap_or(0),
+                router::Held::Dormant(summary) => summary.counts.size_bytes,
+            };
             held.topics.push(id.topic);
         }
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
 use highwater_storage::Log;
 use highwater_storage::log_key::{LOG_KEY_BYTES, LogKey};
-use highwater_types::{LogIndex, NodeId};
+use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::watch;
 
 use crate::controller::METADATA_LOG;
@@ -16,7 +16,7 @@ use crate::pace::Pace;
 use crate::partition::{log_key, partition_of};
 use crate::planted::{self, Site};
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
-use crate::router::{Open, OpenPartitions};
+use crate::router::{Dormant, Open, PartitionTable};
 
 /// What the replicas of a node add up to.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,13 +29,13 @@ pub(crate) struct Counts {
 #[derive(Clone, Debug)]
 pub(crate) struct LocalReplicas {
     metadata: Replica,
-    partitions: watch::Receiver<OpenPartitions>,
+    partitions: watch::Receiver<PartitionTable>,
     /// The last count that [`LocalReplicas::recent_counts`] has made.
     counted: Arc<Mutex<(Pace, Counts)>>,
 }
 
 impl LocalReplicas {
-    pub(super) fn new(metadata: Replica, partitions: watch::Receiver<OpenPartitions>) -> Self {
+    pub(super) fn new(metadata: Replica, partitions: watch::Receiver<PartitionTable>) -> Self {
         Self { metadata, partitions, counted: Arc::default() }
     }
 
@@ -48,24 +48,45 @@ impl LocalReplicas {
         }
         let partitions = self.partitions.borrow();
         // Each new topic is asked for, so a request with keys must not visit the other partitions.
-        let ids = keys.iter().filter_map(|key| Some(partition_of(LogKey::from_bytes((**key).try_into().ok()?))));
-        let all = keys.is_empty().then(|| partitions.iter()).into_iter().flatten();
-        for (id, handle) in ids.filter_map(|id| partitions.get_key_value(&id)).chain(all) {
-            let key = log_key(*id).to_bytes();
-            let replica = handle.replica();
-            if !keys.is_empty() {
-                replica.note_wanted();
-            }
-            replicas.extend(replica.scope().call(|| (key, with_records(describe(key, &replica.status()), handle))));
+        let mut ids: Vec<TopicPartition> = keys.iter().filter_map(|key| partition_with(key)).collect();
+        if keys.is_empty() {
+            ids.extend(partitions.open.keys().chain(partitions.dormant.keys()));
+        }
+        for id in ids {
+            let key = log_key(id).to_bytes();
+            let description = if let Some(open) = partitions.open.get(&id) {
+                if !keys.is_empty() {
+                    open.replica().note_wanted();
+                }
+                open.replica().scope().call(|| description_of(id, open))
+            } else {
+                partitions.dormant.get(&id).and_then(|it| it.summary.as_ref()).map(|it| it.description.clone())
+            };
+            replicas.extend(description.map(|description| (key, description)));
         }
         ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
+    }
+
+    /// Describes the replicas whose logs have not been open since the node started, as far as that is possible.
+    pub(crate) fn describe_unopened(&self) -> Vec<ReplicaDescription> {
+        let node = self.metadata.node().get();
+        let describe = |(id, dormant): (&TopicPartition, &Dormant)| ReplicaDescription {
+            key: bytes::Bytes::copy_from_slice(&log_key(*id).to_bytes()),
+            leader: node,
+            term: dormant.term.get(),
+            is_leader: true,
+            serves: true,
+            voters: vec![node],
+            ..ReplicaDescription::default()
+        };
+        self.partitions.borrow().dormant.iter().filter(|(_, it)| it.summary.is_none()).map(describe).collect()
     }
 
     /// Returns the logs of the partitions with these keys; without keys, those of all.
     pub(crate) fn logs(&self, keys: &[bytes::Bytes]) -> Vec<Log> {
         let keys: BTreeSet<&[u8]> = keys.iter().map(|key| &key[..]).collect();
         let is_requested = |log: &&Log| keys.is_empty() || keys.contains(&log.key().to_bytes()[..]);
-        self.partitions.borrow().values().map(Open::log).filter(is_requested).cloned().collect()
+        self.partitions.borrow().open.values().map(Open::log).filter(is_requested).cloned().collect()
     }
 
     /// Returns the members of the metadata group, as this node knows them.
@@ -75,15 +96,18 @@ impl LocalReplicas {
 
     pub(crate) fn counts(&self) -> Counts {
         let partitions = self.partitions.borrow();
-        let leads = partitions.values().filter(|open| open.replica().current_leadership().is_leader).count();
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let stored_bytes = partitions.values().map(Open::size_bytes).sum();
-        Counts { replicas: count(partitions.len()), leaders: count(leads), stored_bytes }
+        let leads = partitions.open.values().filter(|open| open.replica().current_leadership().is_leader).count();
+        let count = |number: usize| u32::try_from(number + partitions.dormant.len()).unwrap_or(u32::MAX);
+        let dormant_bytes = partitions.summaries().map(|(_, summary)| summary.counts.size_bytes);
+        let stored_bytes = partitions.open.values().map(Open::size_bytes).chain(dormant_bytes).sum();
+        Counts { replicas: count(partitions.open.len()), leaders: count(leads), stored_bytes }
     }
 
     /// Like [`LocalReplicas::counts`], for a periodic caller. With many partitions they are not visited each time.
     pub(super) fn recent_counts(&self) -> Counts {
-        let partitions = self.partitions.borrow().len();
+        let table = self.partitions.borrow();
+        let partitions = table.open.len() + table.dormant.len();
+        drop(table);
         let (pace, counts) = &mut *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
         let held = u32::try_from(partitions).unwrap_or(u32::MAX);
         if pace.is_due(partitions, counts.replicas.abs_diff(held) > held / 4) {
@@ -91,6 +115,14 @@ impl LocalReplicas {
         }
         Counts { replicas: held, leaders: counts.leaders.min(held), ..*counts }
     }
+}
+
+fn partition_with(key: &[u8]) -> Option<TopicPartition> {
+    Some(partition_of(LogKey::from_bytes(key.try_into().ok()?)))
+}
+
+pub(super) fn description_of(id: TopicPartition, open: &Open) -> ReplicaDescription {
+    with_records(describe(log_key(id).to_bytes(), &open.replica().status()), open)
 }
 
 fn describe(key: [u8; LOG_KEY_BYTES], status: &ReplicaStatus) -> ReplicaDescription {

@@ -32,6 +32,8 @@ pub struct NodeOptions {
     pub sync_filesystem: SyncFilesystem,
     /// The most segments that all logs together keep open for appends.
     pub open_segments_max: usize,
+    /// The number of open partitions above which the logs of unused ones are closed.
+    pub open_replicas_max: usize,
     /// The rate at which replicas that are far behind are brought up to date, all together.
     pub catch_up_bytes_per_second: u64,
     /// The time that a stopping node waits for work in progress.
@@ -62,6 +64,7 @@ impl NodeOptions {
             free_bytes_min: None,
             sync_filesystem: SyncFilesystem::Auto,
             open_segments_max: usize::MAX,
+            open_replicas_max: usize::MAX,
             catch_up_bytes_per_second: 256 << 20,
             shutdown_grace: Duration::from_secs(30),
             maintenance_pause: Duration::from_secs(5),

@@ -18,7 +18,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::error::GroupName;
 use super::idle_partitions::{Maintained, Place};
-use super::partitions::Withdrawals;
+use super::partitions::{SettledMark, Withdrawals};
 use super::supervise::{Failures, NodeFailure};
 use crate::clock::Clock;
 use crate::coordinator::Coordinator;
@@ -129,6 +129,7 @@ pub(super) struct PartitionLifecycle<G> {
     /// The last entry of the log when it was opened.
     pub(super) opened_at: Option<EntryId>,
     pub(super) place: Place,
+    pub(super) settled: SettledMark,
     /// Set while maintenance is skipped, because it would only delay the opening of other partitions.
     pub(super) is_postponed: watch::Receiver<bool>,
     pub(super) id: TopicPartition,
@@ -200,16 +201,19 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                 if *is_postponed.borrow() {
                     return Ok(());
                 }
-                let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
+                let definition = images.borrow().topic_by_id(topic).cloned();
+                let settings = definition.as_ref().map(|topic| topic.settings.clone());
                 let state = log.state();
                 let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
                 // The test that has moved the clock waits for retention, and needs no checkpoint.
                 let defers = defers || catch_up.is_some();
-                let is_idle = !defers && place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
+                let is_settled = !defers && log.is_at_rest() && partition.may_become_idle();
                 deferrals = deferrals.saturating_sub(1);
                 // On the heap, like the shutdown, so that an idle partition does not hold its memory.
                 Box::pin(partition.maintain(settings.clone(), defers)).await?;
-                let is_idle = is_idle && partition.may_become_idle();
+                let is_settled = is_settled && partition.may_become_idle();
+                self.settled.set(self.id, definition.filter(|_| is_settled), state);
+                let is_idle = is_settled && place.is_among_many();
                 woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
                 Ok::<(), ReplicaError>(())
             };

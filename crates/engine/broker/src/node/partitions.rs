@@ -13,11 +13,13 @@
 //!   has another ID, and so another log.
 //! - If this node has voted with a log and its folder is gone, that is a loss, not a new log.
 
+mod dormancy;
 mod free_memory;
 mod opening;
 mod withdrawals;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,6 +31,8 @@ use highwater_storage::{DataDir, LogKey, LogOptions};
 use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::{Semaphore, watch};
 
+use self::dormancy::Dormancy;
+pub(super) use self::dormancy::SettledMark;
 use self::free_memory::FreeMemory;
 pub(super) use self::withdrawals::Withdrawals;
 use super::bucket_waits::BucketWaits;
@@ -45,7 +49,7 @@ use crate::partition::{ColdReads, TopicReaders, log_key};
 use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::restore::LastRecords;
-use crate::router::{OpenPartitions, StoppedReplicas};
+use crate::router::{PartitionTable, StoppedReplicas};
 use crate::runtime::blocking;
 use crate::shutdown::Shutdown;
 use crate::state_memory::StateMemory;
@@ -76,6 +80,18 @@ struct Running {
     task: Shutdown,
     /// The layout options of its log.
     options: LogOptions,
+    settled: SettledMark,
+    /// The number of searches for unused partitions that have found it since its last use.
+    unused_searches: u32,
+}
+
+/// The reason why the task of the partitions stops waiting.
+enum Cause {
+    Stop,
+    /// The image has changed, or a step is to be repeated.
+    Change,
+    /// Some partition may be missing although the image is the same.
+    Unfinished,
 }
 
 /// The parts of the node that its partitions use.
@@ -86,7 +102,7 @@ pub(super) struct PartitionsSpec {
     pub(super) clock: Clock,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
     /// The table that the router reads.
-    pub(super) table: watch::Sender<OpenPartitions>,
+    pub(super) table: watch::Sender<PartitionTable>,
     pub(super) stopped: StoppedReplicas,
     pub(super) failures: Failures,
     pub(super) maintenance_pause: Duration,
@@ -97,8 +113,9 @@ pub(super) struct PartitionsSpec {
     pub(super) transactions: Transactions,
     pub(super) readers: TopicReaders,
     pub(super) tier: Option<highwater_tier::Tier>,
-    /// The free space that records have to leave.
-    pub(super) floor_bytes: u64,
+    pub(super) gate: DiskGate,
+    /// The number of open partitions above which unused ones become dormant.
+    pub(super) open_max: usize,
 }
 
 /// The partitions of this node, which follow the image.
@@ -116,6 +133,7 @@ pub(super) struct Partitions {
     is_starting_alone: watch::Sender<bool>,
     withdrawals: Withdrawals,
     bucket_waits: BucketWaits,
+    dormancy: Mutex<Dormancy>,
 }
 
 impl Partitions {
@@ -148,6 +166,7 @@ impl Partitions {
             is_starting_alone: watch::Sender::new(false),
             withdrawals,
             bucket_waits: BucketWaits::new(),
+            dormancy: Mutex::default(),
         }
     }
 
@@ -184,6 +203,7 @@ impl Partitions {
     pub(super) async fn start(&self) -> Result<(), StartError> {
         let image = Arc::clone(&self.spec.images.borrow());
         self.is_starting_alone.send_replace(*self.is_current.borrow());
+        self.postpone_opening(&image).await?;
         let mut failed = self.reconcile(&image).await;
         if failed.is_none() && self.bucket_waits.has_work() {
             let _is_too_slow = tokio::time::timeout(SEEDING_TIMEOUT, self.bucket_waits.until_idle()).await;
@@ -222,15 +242,44 @@ impl Partitions {
             let is_failed = failed.is_some();
             reached = image.revision().filter(|_| was_current && !is_failed);
             self.spec.failures.upkeep.note(OPENING, failed.map_or(Ok(()), Err));
+            let mut next_cause = pin!(async {
+                tokio::select! {
+                    () = &mut stop => Cause::Stop,
+                    changed = images.changed() => if changed.is_ok() { Cause::Change } else { Cause::Stop },
+                    _confirmed = is_current.changed() => Cause::Change,
+                    () = self.bucket_waits.ended.notified() => Cause::Unfinished,
+                    _asked = to_close.wait_for(|ids| !ids.is_empty()).map(drop) => Cause::Change,
+                    () = tokio::time::sleep(RETRY_PAUSE), if is_failed => Cause::Change,
+                }
+            });
+            match self.tend_until(next_cause.as_mut(), &image, &mut free_memory).await {
+                Cause::Stop => return,
+                Cause::Change => {}
+                Cause::Unfinished => reached = None,
+            }
+        }
+    }
+
+    /// Opens dormant partitions, closes unused ones and returns free memory, until the image has to be looked at again.
+    async fn tend_until(
+        &self,
+        mut next_cause: Pin<&mut impl Future<Output = Cause>>,
+        image: &MetadataImage,
+        free_memory: &mut FreeMemory,
+    ) -> Cause {
+        let wanted = self.spec.table.borrow().wanted.clone();
+        loop {
+            if self.tend_dormant(image).await.is_some() {
+                return Cause::Unfinished;
+            }
             let due = free_memory.note(self.running().len(), self.spec.clock.instant());
+            let next_step = self.next_dormancy_step();
             tokio::select! {
-                () = &mut stop => return,
-                changed = images.changed() => if changed.is_err() { return },
-                _confirmed = is_current.changed() => {},
-                () = self.bucket_waits.ended.notified() => reached = None,
-                _asked = to_close.wait_for(|ids| !ids.is_empty()).map(drop) => {},
-                () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
+                biased;
+                cause = &mut next_cause => return cause,
+                () = wanted.until_added() => {}
                 () = tokio::time::sleep(due.unwrap_or_default()), if due.is_some() => free_memory.give_back().await,
+                () = tokio::time::sleep(next_step.unwrap_or_default()), if next_step.is_some() => {}
             }
         }
     }
@@ -273,6 +322,7 @@ impl Partitions {
             .stopped
             .lock()
             .retain(|id| self.running().contains_key(id) || to_open.get(id).is_some_and(is_prepared));
+        self.forget_moved_dormant(&to_open);
         to_open.retain(|id, _| !busy.contains(&log_key(*id)));
         if is_current {
             gone.retain(|id| self.bucket_waits.upload(log_key(*id), || self.last_records(image, *id)));
@@ -300,16 +350,17 @@ impl Partitions {
         if missing.is_some() && *self.is_starting_alone.borrow() {
             return missing;
         }
+        self.leave_dormant(&mut to_open);
         missing.or(self.open_all(to_open).await)
     }
 
     fn last_records(&self, image: &MetadataImage, id: TopicPartition) -> Option<LastRecords> {
-        LastRecords::of(image, id, self.spec.table.borrow().get(&id)?.partition()?, &self.spec.clock)
+        LastRecords::of(image, id, self.spec.table.borrow().open.get(&id)?.partition()?, &self.spec.clock)
     }
 
     fn set_options(&self, id: TopicPartition, running: &mut Running, options: LogOptions) {
         if running.options != options
-            && let Some(open) = self.spec.table.borrow().get(&id)
+            && let Some(open) = self.spec.table.borrow().open.get(&id)
         {
             open.replica().set_log_options(options.clone());
             running.options = options;
@@ -328,7 +379,7 @@ impl Partitions {
     }
 
     async fn close(&self, id: TopicPartition) {
-        self.spec.table.send_modify(|table| drop(table.remove(&id)));
+        self.spec.table.send_modify(|table| drop(table.open.remove(&id)));
         let closing = self.running().remove(&id);
         if let Some(Running { task, .. }) = closing
             && let Err(still_running) = task.finish(CLOSE_TIMEOUT).await

@@ -42,7 +42,7 @@ use crate::pace::{Pace, calm_pause};
 use crate::peer::Peers;
 use crate::planted::{Bug, is_planted};
 use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};
-use crate::router::{Open, OpenPartitions};
+use crate::router::{Open, PartitionTable};
 
 use disk_space::DiskSpace;
 use steps::{Action, History, METADATA, Step, find_steps};
@@ -76,7 +76,7 @@ pub(super) struct ReassignmentExecutor {
     controller: ControllerHandle,
     /// The metadata group.
     metadata: Replica,
-    partitions: watch::Receiver<OpenPartitions>,
+    partitions: watch::Receiver<PartitionTable>,
     clock: Clock,
     disk_space: DiskSpace,
     is_stopping: AtomicBool,
@@ -86,7 +86,7 @@ impl ReassignmentExecutor {
     pub(super) fn new(
         controller: ControllerHandle,
         metadata: Replica,
-        partitions: watch::Receiver<OpenPartitions>,
+        partitions: watch::Receiver<PartitionTable>,
         clock: Clock,
         disk_gate: DiskGate,
         peers: Peers,
@@ -107,7 +107,7 @@ impl ReassignmentExecutor {
             // A change may also have come while the loop was not waiting for one.
             calm_checks = if images.has_changed().unwrap_or(false) { 0 } else { calm_checks };
             let image = Arc::clone(&images.borrow_and_update());
-            let count = partitions.borrow_and_update().len();
+            let count = partitions.borrow_and_update().open.len();
             if pace.is_due(count, calm_checks < CALM_CHECKS || self.disk_space.is_scarce_here()) {
                 for step in find_steps(&self, &image, &mut history, &busy, STEPS_MAX - in_progress.len()) {
                     busy.insert(step.partition);
@@ -176,7 +176,7 @@ impl ReassignmentExecutor {
         replica: &Replica,
         to: NodeId,
     ) -> Result<(), TransferError> {
-        let open = id.and_then(|id| self.partitions.borrow().get(&id).cloned());
+        let open = id.and_then(|id| self.partitions.borrow().open.get(&id).cloned());
         match open {
             Some(Open::Partition(handle)) => handle.queues().keeping_leases(replica.transfer_leader(to)).await,
             Some(Open::Coordinator(_)) | None => replica.transfer_leader(to).await,
@@ -191,7 +191,7 @@ impl ReassignmentExecutor {
         leaving: &BTreeSet<NodeId>,
     ) -> Vec<(Option<TopicPartition>, Replica, NodeId)> {
         let mut left = Vec::new();
-        for (id, handle) in self.partitions.borrow().iter() {
+        for (id, handle) in self.partitions.borrow().open.iter() {
             let replica = handle.replica();
             if let Some(assignment) = image.assignment(*id).filter(|_| replica.leadership().borrow().is_leader)
                 && let Some(to) = self.better_partition_leader(image, id.topic, assignment, &replica.status(), leaving)
@@ -314,6 +314,6 @@ fn in_sync(status: &ReplicaStatus) -> BTreeSet<NodeId> {
 }
 
 /// Returns the Raft groups that are open here, by partition.
-fn by_id(partitions: &OpenPartitions) -> BTreeMap<TopicPartition, Replica> {
-    partitions.iter().map(|(id, handle)| (*id, handle.replica().clone())).collect()
+fn by_id(partitions: &PartitionTable) -> BTreeMap<TopicPartition, Replica> {
+    partitions.open.iter().map(|(id, handle)| (*id, handle.replica().clone())).collect()
 }

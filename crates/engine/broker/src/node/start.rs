@@ -24,7 +24,7 @@ use crate::disk_gate::DiskGate;
 use crate::partition::{ConsumerQuery, TopicReaders};
 use crate::peer::Peers;
 use crate::raft::PeerNetwork;
-use crate::router::{OpenPartitions, Router};
+use crate::router::{PartitionTable, Router};
 use crate::shutdown::Shutdown;
 use crate::state_memory::StateMemory;
 use crate::transactions::Transactions;
@@ -129,12 +129,11 @@ impl Node {
         metadata: Metadata,
     ) -> (Self, mpsc::Receiver<ConsumerQuery>) {
         let (clock, peers, tls) = (options.clock.clone(), base.peers.clone(), options.network.tls.clone());
-        let replica = metadata.replica.clone();
-        let table = watch::Sender::new(OpenPartitions::new());
-        let replicas = LocalReplicas::new(replica.clone(), table.subscribe());
+        let table = watch::Sender::new(PartitionTable::default());
+        let replicas = LocalReplicas::new(metadata.replica.clone(), table.subscribe());
         let reassignment = ReassignmentExecutor::new(
             metadata.controller.clone(),
-            replica.clone(),
+            metadata.replica.clone(),
             table.subscribe(),
             clock.clone(),
             gate.clone(),
@@ -150,7 +149,7 @@ impl Node {
             last_uploads: last_uploads.clone(),
             router: router.clone(),
             transactions: transactions.clone(),
-            replica,
+            replica: metadata.replica.clone(),
             image: metadata.image.clone(),
             controller: metadata.controller.clone(),
             cluster_description: cluster_description.clone(),
@@ -168,7 +167,8 @@ impl Node {
             network: network.clone(),
             groups: options.groups,
             memory: StateMemory::new(options.state_memory_bytes, shortage.clone()),
-            floor_bytes: router.disk_gate().floor_bytes(),
+            gate: router.disk_gate().clone(),
+            open_max: options.open_replicas_max,
             tier: options.tier.clone(),
             transactions: transactions.clone(),
             readers,

@@ -64,6 +64,8 @@ pub struct PartitionParts {
     pub(super) readers: TopicReaders,
     /// True if a consumer group may have had a committed offset when records were last about to be freed.
     pub(super) has_consumers: AtomicBool,
+    /// True if a request has looked the partition up since this was last cleared.
+    pub(super) is_used: AtomicBool,
 }
 
 impl Deref for PartitionHandle {

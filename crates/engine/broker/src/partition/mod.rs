@@ -45,6 +45,7 @@ mod tests;
 mod ticket;
 mod topic_readers;
 mod transactions;
+mod unused;
 mod view;
 mod warm;
 mod writer;
@@ -211,6 +212,7 @@ impl Partition {
             is_held_back: AtomicBool::new(false),
             readers: spec.readers,
             has_consumers: AtomicBool::new(false),
+            is_used: AtomicBool::new(true),
             open_since,
             seals,
         }));

@@ -139,6 +139,10 @@ impl PartitionHandle {
         self.write_seals(term, keys.into_iter().map(|key| (key, None)).collect()).await
     }
 
+    pub(super) fn is_sealed(&self) -> bool {
+        self.seals.state.borrow().is_sealed()
+    }
+
     fn has_overdue_seal(&self) -> bool {
         self.seals.state.borrow().is_overdue(self.clock.instant())
     }

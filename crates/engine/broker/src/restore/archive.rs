@@ -19,7 +19,7 @@ use super::copies::{self, StateCopy};
 use super::{DeletedTopics, RestoreError, Result, Urgency};
 use crate::clock::Clock;
 use crate::raft::{Leadership, Replica};
-use crate::router::Router;
+use crate::router::{Held, Router};
 use crate::runtime::blocking;
 
 /// The task of a node with a bucket.
@@ -168,13 +168,20 @@ impl Archive {
 
     /// Includes followers, so that no partition is left out while its leadership moves.
     async fn store_outlines(&self, stored: &mut Stored) -> Result<()> {
-        if stored.outlined_at.is_some_and(|at| self.may_wait(stored, at)) || self.router.open_count() == 0 {
+        if stored.outlined_at.is_some_and(|at| self.may_wait(stored, at)) || self.router.is_empty() {
             return Ok(());
         }
-        let (at, taken, open) = (self.clock.instant(), self.clock.now(), self.router.open_partitions());
+        // The stored outlines have the partitions that the node has not opened since its start.
+        if self.router.has_unknown() {
+            return Ok(());
+        }
+        let (at, taken, held) = (self.clock.instant(), self.clock.now(), self.router.held_partitions());
+        let outline_of = |held: Held| match held {
+            Held::Open(handle) => handle.scope().call(|| handle.outline()),
+            Held::Dormant(summary) => summary.outline.as_deref().cloned(),
+        };
         let encode = move || {
-            let outlines: Vec<_> =
-                open.into_iter().filter_map(|(id, handle)| handle.scope().call(|| (id, handle.outline()))).collect();
+            let outlines: Vec<_> = held.into_iter().filter_map(|(id, held)| Some((id, outline_of(held)?))).collect();
             wire::encode_entry(copies::FORMAT, &outlines)
         };
         let state = blocking(encode).await.map_err(|_| TierError::Stopped)?;

@@ -16,7 +16,7 @@ impl Router {
     /// Returns the scope for work on a partition, in which a panic stops the replica on this node. If none is open, the
     /// panic ends only that work.
     pub fn scope_of(&self, id: TopicPartition) -> PanicScope {
-        self.partitions.borrow().get(&id).map(|open| open.replica().scope().clone()).unwrap_or_default()
+        self.partitions.borrow().open.get(&id).map(|open| open.replica().scope().clone()).unwrap_or_default()
     }
 
     /// Returns the partitions whose replicas on this node have stopped.

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::Scrub;
 use crate::controller::METADATA_LOG;
-use crate::partition::log_key;
+use crate::partition::{log_key, partition_of};
 use crate::runtime::blocking;
 
 /// A node that has just started needs its disk to catch up.
@@ -49,10 +49,12 @@ impl Scrub {
     fn keys(&self) -> BTreeSet<LogKey> {
         let partitions = self.logs.router.open_partitions().into_iter().map(|(id, _)| id);
         let coordinators = self.logs.router.open_coordinators().into_iter().map(|(id, _)| id);
-        partitions.chain(coordinators).map(log_key).chain([METADATA_LOG]).collect()
+        let dormant = self.logs.router.dormant_with_sealed_segments();
+        partitions.chain(coordinators).chain(dormant).map(log_key).chain([METADATA_LOG]).collect()
     }
 
     async fn check_log(&self, key: LogKey, mut place: CheckPlace) {
+        self.logs.router.wake(partition_of(key)).await;
         // Producers may be faster than the check, so later segments wait for the next pass.
         let last = self.logs.replica(key).and_then(|replica| replica.log().last_sealed());
         while Some(place.index) <= last {
@@ -67,6 +69,7 @@ impl Scrub {
     }
 
     pub(super) async fn check_piece(&self, key: LogKey, place: CheckPlace) -> Option<Checked> {
+        self.logs.router.wake(partition_of(key)).await;
         let replica = self.logs.replica(key)?;
         let (log, bytes) = (replica.log().clone(), self.options.bytes_per_second.clamp(CHARGED_BYTES_MIN, PIECE_BYTES));
         let checked = replica.scope().run(blocking(move || log.check(place, bytes))).await?.ok()?;

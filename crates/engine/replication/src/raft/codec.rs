@@ -126,6 +126,11 @@ pub(crate) fn decode_vote(bytes: Bytes) -> Result<Vote, DecodeError> {
     Ok(vote)
 }
 
+/// Returns the term of a stored vote.
+pub fn term_of_vote(vote: Bytes) -> Result<Term, DecodeError> {
+    Ok(Term::new(decode_vote(vote)?.leader_id.term))
+}
+
 /// Returns an uncommitted vote of `node` for itself, in `term` or in the term after `vote`, whichever is later. It
 /// supports no other candidate.
 pub fn vote_in(vote: Bytes, term: Term, node: NodeId) -> Result<Bytes, DecodeError> {

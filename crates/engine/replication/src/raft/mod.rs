@@ -85,7 +85,7 @@ mod voting;
 mod wire;
 
 pub use checkpoint::CheckpointError;
-pub use codec::{DecodeError, vote_in};
+pub use codec::{DecodeError, term_of_vote, vote_in};
 pub use frozen_state::FrozenState;
 pub use in_flight::InFlightProposals;
 pub use leadership_transfer::TransferError;

@@ -77,6 +77,14 @@ impl DataDir {
         is_free
     }
 
+    /// Frees what is remembered about a log that has been closed.
+    pub fn forget_closed_log(&self, key: LogKey) {
+        let mut opened = lock(&self.opened);
+        if opened.get(&key).is_some_and(|watch| watch.as_ref().is_some_and(|watch| !watch.may_write())) {
+            opened.remove(&key);
+        }
+    }
+
     /// Returns the folder of a log, which need not exist.
     pub fn log_path(&self, key: LogKey) -> PathBuf {
         log_path(&self.path, key)

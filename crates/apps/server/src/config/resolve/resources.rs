@@ -63,6 +63,7 @@ impl Check {
                 1..=4_096,
             )?,
             replicas: as_usize(replicas),
+            open_replicas: as_usize(self.number("limits.open_replicas", raw.open_replicas, 0..=100_000)?.into()),
             catch_up_bytes_per_second: self.size(
                 "limits.catch_up_bytes_per_second",
                 raw.catch_up_bytes_per_second,

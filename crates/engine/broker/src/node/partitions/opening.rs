@@ -11,7 +11,7 @@ use highwater_metadata::Topic;
 use highwater_storage::Log;
 use highwater_types::{EntryId, NodeId, TopicPartition};
 
-use super::{CONCURRENT_MAX, Partitions, Running};
+use super::{CONCURRENT_MAX, Partitions, Running, SettledMark};
 use crate::coordinator::{Coordinator, CoordinatorSpec};
 use crate::node::desired_partitions::{Bootstrap, DesiredPartition};
 use crate::node::error::{GroupName, StartError};
@@ -41,6 +41,7 @@ impl Partitions {
     /// Opens partitions, several of them concurrently. Returns the first error after all were tried, but that of a
     /// full disk only if there is no other.
     pub(super) async fn open_all(&self, mut desired: BTreeMap<TopicPartition, DesiredPartition>) -> Option<StartError> {
+        let ids: Vec<TopicPartition> = desired.keys().copied().collect();
         desired.retain(|id, _| !self.spec.stopped.lock().contains(id));
         let (total, mut opening) = (desired.len(), self.open_each(desired));
         let (mut first_failure, mut done, mut logged_at) = (None, 0, self.spec.clock.instant());
@@ -56,6 +57,8 @@ impl Partitions {
                 tracing::info!(done, total, "opening partitions");
             }
         }
+        // Those that have failed are no longer promised to their next request.
+        self.forget_dormant(&ids);
         first_failure
     }
 
@@ -97,7 +100,7 @@ impl Partitions {
         replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
         if let Some(origin) = desired.topic.origin.clone() {
             let (data, tier, node) = (Arc::clone(&self.spec.data), self.tier().cloned(), self.spec.node);
-            let seeding = Seeding { data, tier, origin, key, node, floor_bytes: self.spec.floor_bytes };
+            let seeding = Seeding { data, tier, origin, key, node, floor_bytes: self.spec.gate.floor_bytes() };
             if !self.bucket_waits.seed(
                 seeding,
                 name.clone(),
@@ -148,16 +151,16 @@ impl Partitions {
             }
             Bootstrap::Wait => (Vec::new(), None),
         };
-        let task = Shutdown::new();
+        let running = Running { task: Shutdown::new(), options, settled: SettledMark::default(), unused_searches: 0 };
         let opened = match is_coordinator {
             true => self.open_coordinator(&name, id, log.clone(), first_voters).await.map(|coordinator| {
                 let open = Open::Coordinator(coordinator.handle());
-                self.start_task(coordinator, (log, opened_at), &name, id, fallback, &task);
+                self.start_task(coordinator, (log, opened_at), &name, id, fallback, &running);
                 open
             }),
             false => self.open_partition(&name, &desired.topic, id, log.clone(), first_voters).await.map(|partition| {
                 let open = Open::Partition(partition.handle());
-                self.start_task(partition, (log, opened_at), &name, id, fallback, &task);
+                self.start_task(partition, (log, opened_at), &name, id, fallback, &running);
                 open
             }),
         };
@@ -166,8 +169,11 @@ impl Partitions {
             // A partition that does not serve by then is shown anyway: clients receive a retryable error.
             let _served = tokio::time::timeout(LEADER_TIMEOUT, open.replica().wait_until_serving()).await;
         }
-        self.running().insert(id, Running { task, options });
-        self.spec.table.send_modify(|table| drop(table.insert(id, open)));
+        self.running().insert(id, running);
+        self.spec.table.send_modify(|table| {
+            table.dormant.remove(&id);
+            table.open.insert(id, open);
+        });
         let took_ms = self.spec.clock.instant().duration_since(began).as_millis();
         tracing::debug!(partition = %name, log = %log_key(id), took_ms, "opened");
         Ok(())
@@ -232,7 +238,7 @@ impl Partitions {
         name: &GroupName,
         id: TopicPartition,
         fallback: Option<FallbackBootstrap>,
-        task: &Shutdown,
+        Running { task, settled, .. }: &Running,
     ) {
         let lifecycle = PartitionLifecycle {
             withdrawals: self.withdrawals.clone(),
@@ -240,6 +246,7 @@ impl Partitions {
             log,
             opened_at,
             place: self.idle.place(),
+            settled: settled.clone(),
             is_postponed: self.is_starting_alone.subscribe(),
             id,
             name: name.clone(),
