@@ -89,7 +89,8 @@ class Cluster:
 def started(binary: Path, data: Path, nodes: int, replicas: int) -> Iterator[Cluster]:
     """Run nodes that each have room for so many replicas."""
     with contextlib.closing(Server(data)) as server:
-        systems.highwater(server, binary, nodes, settings=f"[limits]\nreplicas = {min(replicas + 1000, REPLICAS_MAX)}\n")
+        limit = min(replicas + 1000, REPLICAS_MAX)
+        systems.highwater(server, binary, nodes, settings=f"[limits]\nreplicas = {limit}\n")
         wait_until_ready(binary, server)
         cluster = Cluster(binary, server)
         seconds_until(lambda: sum(not node["fenced"] for node in cluster.nodes()) == nodes)

@@ -87,6 +87,8 @@ impl LocalReplica {
     pub fn check_epoch(&self, claimed: LeaderEpoch) -> Result<(), EpochMismatch> {
         let current = self.leader_epoch();
         match claimed {
+            // The elections of a dormant partition change nothing for its clients.
+            _ if claimed < current && claimed >= self.handle.led_since().into() => Ok(()),
             _ if claimed < current => Err(EpochMismatch::ClientBehind { current, claimed }),
             _ if claimed > current => Err(EpochMismatch::NodeBehind { claimed }),
             _ => Ok(()),

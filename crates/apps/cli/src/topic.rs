@@ -141,7 +141,13 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TopicVerb>) -> Re
             output.print(&admin.list_deleted_topics().await?.into_iter().map(DeletedRow::new).collect::<Vec<_>>())
         }
         TopicVerb::List { deleted: false, output } => {
-            output.print(&admin.list_topics().await?.iter().map(TopicRow::new).collect::<Vec<_>>())
+            let topics = admin.list_topics().await?;
+            let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+            let unknown = partitions.filter(|partition| partition.high_watermark.is_none()).count();
+            if unknown > 0 {
+                remark(format!("records and sizes leave out {} without a leader", count(unknown, "partition")));
+            }
+            output.print(&topics.iter().map(TopicRow::new).collect::<Vec<_>>())
         }
         TopicVerb::Describe { topic, output } => {
             let topic = topic.resolve(&admin).await?;

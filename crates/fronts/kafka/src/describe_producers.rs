@@ -14,21 +14,25 @@ use super::wire::{Malformed, Reader, Writer};
 /// partitions.
 const PRODUCERS_MAX: usize = 65_536;
 
-pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let topics = call.body.array(Reader::topic_partitions)?;
     call.body.tags()?;
     let mut answer = Answer::default();
+    let mut results = Vec::with_capacity(topics.len());
+    for (topic, partitions) in topics {
+        let mut of_topic = Vec::with_capacity(partitions.len());
+        for partition in partitions {
+            of_topic.push((partition, answer.find(&topic, partition, context).await));
+        }
+        results.push((topic, of_topic));
+    }
     let mut body = call.writer();
     body.i32(0);
-    body.structs(topics, |body, (topic, partitions)| {
-        body.text(&topic);
-        body.structs(partitions, |body, partition| {
-            let found = answer.find(&topic, partition, context);
-            body.i32(partition);
-            body.i16(code_of(&found));
-            body.nullable_text(message_of(&found));
-            body.structs(found.unwrap_or_default(), write);
-        });
+    body.topics(results, |body, (partition, found)| {
+        body.i32(partition);
+        body.i16(code_of(&found));
+        body.nullable_text(message_of(&found));
+        body.structs(found.unwrap_or_default(), write);
     });
     body.tags();
     Ok(body)
@@ -42,12 +46,12 @@ struct Answer {
 }
 
 impl Answer {
-    fn find(&mut self, topic: &str, partition: i32, context: &Context) -> Result<Vec<KnownProducer>, Refusal> {
+    async fn find(&mut self, topic: &str, partition: i32, context: &Context) -> Result<Vec<KnownProducer>, Refusal> {
         let at = (topic.to_owned(), partition);
         if self.partitions.contains(&at) {
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "the partition is named more than once"));
         }
-        let producers = context.client.describe_producers(topic, partition)?;
+        let producers = context.client.describe_producers(topic, partition).await?;
         self.partitions.insert(at);
         self.producers += producers.len();
         if self.producers > PRODUCERS_MAX {

@@ -155,7 +155,7 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::DescribeUserScramCredentials => ready(scram_credentials::describe(call, context)),
         Api::AlterUserScramCredentials => Box::pin(scram_credentials::alter(call, context)),
         Api::DescribeCluster => ready(describe_cluster::answer(call, context)),
-        Api::DescribeProducers => ready(describe_producers::answer(call, context)),
+        Api::DescribeProducers => Box::pin(describe_producers::answer(call, context)),
         Api::ListConfigResources => ready(list_config_resources::answer(call, context)),
         Api::DescribeTopicPartitions => Box::pin(describe_topic_partitions::answer(call, context)),
     }

@@ -152,10 +152,9 @@ impl Client {
         let mut written = Vec::new();
         for (topic, batches) in &request.topics {
             let Ok(name) = self.permitted_name_of(ACTION, Operation::Write, topic) else { continue };
-            let numbers = batches.iter().filter_map(|(partition, _)| u32::try_from(*partition).ok());
-            written.extend(numbers.filter_map(|number| self.0.partition_id(name.as_str(), number).ok()));
+            written.extend(batches.iter().map(|(partition, _)| (name.clone(), *partition)));
         }
-        join_all(written.into_iter().map(|id| self.0.router.wake(id))).await;
+        join_all(written.iter().map(|(name, partition)| self.wake(name, *partition))).await;
     }
 
     /// Returns the local replica of a partition, given the name that was found for its topic.

@@ -53,6 +53,7 @@ impl Client {
     ) -> BoxFuture<'a, Result<Option<FoundOffset>, Rejection>> {
         Box::pin(async move {
             let topic = self.permitted_name("find_offset", Operation::Describe, at.topic)?;
+            self.wake(&topic, at.partition).await;
             let replica = self.local_leader_in(&topic, at.partition, at.leader_epoch)?;
             let leader_epoch = replica.leader_epoch();
             let found = replica.find_offset(spec, reads_committed).await?;
@@ -68,6 +69,7 @@ impl Client {
     ) -> BoxFuture<'a, Result<Option<(LeaderEpoch, Offset)>, Rejection>> {
         Box::pin(async move {
             let topic = self.permitted_name("end_of_epoch", Operation::Describe, at.topic)?;
+            self.wake(&topic, at.partition).await;
             Ok(self.local_leader_in(&topic, at.partition, at.leader_epoch)?.end_of_epoch(epoch).await?)
         })
     }
@@ -86,6 +88,7 @@ impl Client {
             let needs = [Access::topic(Operation::Delete, topic)];
             let grant = self.0.authorize("delete_records", &needs, &|| format!("records of partition {partition}"))?;
             let delete = async {
+                self.wake(&name, partition).await;
                 let replica = self.local_leader(&name, partition)?;
                 replica.delete_records(&self.0, below.map(valid_offset).transpose()?, deadline).await
             };
@@ -94,17 +97,25 @@ impl Client {
     }
 
     /// Returns the idempotent producers that a partition remembers, sorted by id.
-    pub fn describe_producers(&self, topic: &str, partition: i32) -> Result<Vec<KnownProducer>> {
-        self.permitted_partition("describe_producers", Operation::Read, topic, partition)?;
-        let replica = self.local_leader(&check_name(topic)?, partition)?;
-        let producers = replica.handle.producers().into_iter().map(|producer| KnownProducer {
-            id: producer.id,
-            epoch: producer.epoch,
-            last_sequence: producer.last_sequence,
-            last_seen: producer.last_seen,
-            open_since: replica.open_transaction(producer.id).map(|(_, first_offset)| first_offset),
-        });
-        Ok(producers.collect())
+    pub fn describe_producers<'a>(
+        &'a self,
+        topic: &'a str,
+        partition: i32,
+    ) -> BoxFuture<'a, Result<Vec<KnownProducer>>> {
+        Box::pin(async move {
+            self.permitted_partition("describe_producers", Operation::Read, topic, partition)?;
+            let name = check_name(topic)?;
+            self.wake(&name, partition).await;
+            let replica = self.local_leader(&name, partition)?;
+            let producers = replica.handle.producers().into_iter().map(|producer| KnownProducer {
+                id: producer.id,
+                epoch: producer.epoch,
+                last_sequence: producer.last_sequence,
+                last_seen: producer.last_seen,
+                open_since: replica.open_transaction(producer.id).map(|(_, first_offset)| first_offset),
+            });
+            Ok(producers.collect())
+        })
     }
 }
 

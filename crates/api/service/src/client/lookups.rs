@@ -90,6 +90,16 @@ impl Client {
         Ok(id)
     }
 
+    /// Waits until the log of a partition of a permitted topic is open, if it is dormant. Most clients do not repeat a request
+    /// that names a single partition, or only after a pause in which the end of the log can move.
+    pub(super) async fn wake(&self, topic: &TopicName, partition: i32) {
+        if self.0.router.dormant_count() > 0
+            && let (Ok(topic), Ok(partition)) = (self.0.router.topic(topic), partition_id(partition))
+        {
+            self.0.router.wake(TopicPartition { topic: topic.id, partition }).await;
+        }
+    }
+
     /// Returns the local replica of a partition of a permitted topic, whether it leads or not.
     pub(super) fn local_replica(&self, topic: &TopicName, partition: i32) -> Result<LocalReplica> {
         LocalReplica::find(&self.0, topic, partition_id(partition)?)

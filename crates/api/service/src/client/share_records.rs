@@ -91,8 +91,12 @@ impl Client {
 
 impl<'a> Exchange<'a> {
     fn leader(&mut self, (topic, partition): SharePartition) -> Result<LocalReplica, Rejection> {
-        let name = self.names.entry(topic).or_insert_with(|| self.client.fetched_name(&FetchTopic::Id(topic)));
-        Ok(self.client.local_leader(name.as_ref().map_err(Clone::clone)?, partition)?)
+        let name = self.name_of(topic)?;
+        Ok(self.client.local_leader(&name, partition)?)
+    }
+
+    fn name_of(&mut self, topic: TopicId) -> Result<TopicName, Rejection> {
+        self.names.entry(topic).or_insert_with(|| self.client.fetched_name(&FetchTopic::Id(topic))).clone()
     }
 
     async fn send_acks(&mut self, request: &ShareRequest) -> Vec<(SharePartition, Pending)> {
@@ -121,6 +125,9 @@ impl<'a> Exchange<'a> {
         let mut wait = if partitions.is_empty() { std::time::Duration::ZERO } else { request.wait };
         request.added.iter().for_each(|partition| _ = self.answer.partitions.entry(*partition).or_default());
         for partition in partitions {
+            if let Ok(name) = self.name_of(partition.0) {
+                self.client.wake(&name, partition.1).await;
+            }
             match self.leader(partition) {
                 Ok(replica) => replicas.push((partition, replica)),
                 Err(rejection) => {

@@ -146,7 +146,7 @@ const RECORDS: [Row; 25] = rows! { id;
     find_offset(PARTITION, OffsetSpec::Latest, false);
     end_of_epoch(PARTITION, LeaderEpoch::new(0));
     delete_records(TOPIC, 0, None, Clock::system().instant());
-    describe_producers(TOPIC, 0) sync;
+    describe_producers(TOPIC, 0);
     prepare_job(TOPIC, GROUP);
     queue_worker(TOPIC, GROUP, "", Default::default());
     queue_outlines();

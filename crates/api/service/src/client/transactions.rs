@@ -151,6 +151,7 @@ impl Client {
             let grant = grant.map_err(|error| Subject::Cluster.with(error))?;
             let abort = async {
                 let topic = self.permitted_name(ACTION, Operation::Describe, topic)?;
+                self.wake(&topic, partition).await;
                 match self.local_leader(&topic, partition)?.open_transaction(producer.id) {
                     _ if is_commit => Err(ApiError::invalid("only its producer can commit a transaction")),
                     Some((open, _)) if open.producer == producer => self.0.force_abort(open.id.as_str()).await,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use highwater_proto::v1;
 use highwater_routing::table::{Table, Value};
+use highwater_service::{LedPartition, OffsetSpec};
 use highwater_tests::Dice;
 use highwater_tests::wait::until;
 use serde_json::json;
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::FRONTS;
 use super::amqp_queues::declare_with;
 use super::cluster::{Cluster, pass_seconds, seeds, simulate, simulate_seed};
-use super::drivers::{QUEUE, Scene, amqp};
+use super::drivers::{NewDriver, QUEUE, Scene, amqp};
 use super::machine::Power;
 use super::shared_queues::create_topic;
 
@@ -25,6 +26,13 @@ async fn restart(cluster: &Cluster) {
     }
     pass_seconds(1).await;
     cluster.mend().await;
+}
+
+async fn scene_of(cluster: &Cluster, new: NewDriver) -> Scene {
+    let scene = Scene::new(cluster, new).await;
+    // Some drivers write old timestamps, and a partition stays open while its records are about to expire.
+    cluster.configure(QUEUE, &[("message.timestamp.type", "LogAppendTime")]).await;
+    scene
 }
 
 fn dormant(cluster: &Cluster) -> usize {
@@ -62,7 +70,7 @@ fn a_dormant_queue_is_counted_as_before_and_takes_a_message_at_the_first_attempt
     for new in FRONTS {
         simulate(1, async |cluster| {
             restart(cluster).await;
-            let scene = Scene::new(cluster, *new).await;
+            let scene = scene_of(cluster, *new).await;
             let image = cluster.machine(0).serving().unwrap().router.image();
             let is_stream = image.topic_named(QUEUE).unwrap().settings.stream_name().is_some();
             let closed = usize::from(!is_stream);
@@ -103,6 +111,23 @@ fn a_node_is_healthy_and_describes_a_topic_before_it_has_opened_all_logs() {
 }
 
 #[test]
+fn the_first_lookup_of_an_offset_succeeds_with_the_epoch_from_before_the_closing() {
+    simulate(1, async |cluster| {
+        restart(cluster).await;
+        create_topic(cluster, TOPIC, 1).await;
+        produce(cluster).await;
+        let leader_epoch = Some(cluster.replica(0, TOPIC).unwrap().leadership().epoch);
+        for _ in 0..2 {
+            until_dormant(cluster, 1).await;
+            let at = LedPartition { topic: TOPIC, partition: 0, leader_epoch };
+            let found =
+                cluster.admin(0, async move |admin| admin.find_offset(at, OffsetSpec::Latest, false).await).await;
+            assert_eq!(found.unwrap().unwrap().offset.get(), 1);
+        }
+    });
+}
+
+#[test]
 fn queues_expire_and_dead_letter_after_a_start_although_nobody_uses_them() {
     simulate(1, async |cluster| {
         let with_ttl = Table::from([
@@ -124,7 +149,7 @@ fn queues_expire_and_dead_letter_after_a_start_although_nobody_uses_them() {
 }
 
 #[test]
-fn retention_acts_on_a_dormant_partition_as_time_passes_and_when_it_is_shortened() {
+fn a_dormant_partition_is_opened_before_its_records_expire_and_when_its_retention_is_shortened() {
     simulate(1, async |cluster| {
         restart(cluster).await;
         create_topic(cluster, TOPIC, 1).await;
@@ -132,12 +157,15 @@ fn retention_acts_on_a_dormant_partition_as_time_passes_and_when_it_is_shortened
         until_dormant(cluster, 1).await;
         cluster.configure(TOPIC, &[("retention.ms", "1000")]).await;
         until("the first record is deleted", async || log_start(cluster).await == "1").await;
-        cluster.configure(TOPIC, &[("retention.ms", "200000")]).await;
+        // An hour and ten minutes.
+        cluster.configure(TOPIC, &[("retention.ms", "4200000")]).await;
         produce(cluster).await;
         until_dormant(cluster, 1).await;
-        assert_eq!(log_start(cluster).await, "1");
-        pass_seconds(400).await;
-        until("the second record is deleted", async || log_start(cluster).await == "2").await;
+        pass_seconds(200).await;
+        assert_eq!(dormant(cluster), 1);
+        until_dormant(cluster, 0).await;
+        pass_seconds(200).await;
+        assert_eq!(dormant(cluster), 0, "it stays open until the record has expired");
     });
 }
 
@@ -166,7 +194,7 @@ fn no_message_is_lost_or_repeated_when_uses_and_power_losses_meet_the_closing_of
     for seed in seeds(FRONTS.len()) {
         simulate_seed(seed, 1, async |cluster| {
             restart(cluster).await;
-            let scene = Scene::new(cluster, FRONTS[seed as usize % FRONTS.len()]).await;
+            let scene = scene_of(cluster, FRONTS[seed as usize % FRONTS.len()]).await;
             let mut dice = Dice::new(seed);
             let mut waiting = VecDeque::new();
             for step in 0..20 {

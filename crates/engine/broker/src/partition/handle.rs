@@ -1,15 +1,15 @@
 //! The handle through which fronts append to a partition, read it and inspect it.
 
-use std::ops::Deref;
-use std::sync::Arc;
+use std::ops::{Deref, RangeInclusive};
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_groups::transaction::Transaction;
 use highwater_runtime::PanicScope;
 use highwater_storage::Log;
 use highwater_types::batch::{Marker, Record, ValidBatch};
-use highwater_types::{Offset, OffsetRange, ProducerId, Timestamp, Watermarks};
+use highwater_types::{Offset, OffsetRange, ProducerId, Term, Timestamp, Watermarks};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 
@@ -66,6 +66,8 @@ pub struct PartitionParts {
     pub(super) has_consumers: AtomicBool,
     /// True if a request has looked the partition up since this was last cleared.
     pub(super) is_used: AtomicBool,
+    /// If the partition was dormant: the terms from its first closing to this opening.
+    pub(super) led_terms: OnceLock<RangeInclusive<Term>>,
 }
 
 impl Deref for PartitionHandle {

@@ -50,8 +50,8 @@ mod view;
 mod warm;
 mod writer;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -213,6 +213,7 @@ impl Partition {
             readers: spec.readers,
             has_consumers: AtomicBool::new(false),
             is_used: AtomicBool::new(true),
+            led_terms: OnceLock::new(),
             open_since,
             seals,
         }));

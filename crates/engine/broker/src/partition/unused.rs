@@ -1,16 +1,18 @@
-//! Tells whether anything would miss a partition if its log were closed.
+//! Tells whether anything would miss a partition if its log were closed, and hides from clients that it was.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use highwater_metadata::TopicSettings;
 use highwater_storage::log::STAY_MS_MIN;
+use highwater_types::{Term, Timestamp};
 
 use super::PartitionHandle;
-use super::retention::total_retention;
 
 /// The handles that exist as long as a partition runs: its own, and that of the node's table.
 const OWN_HANDLES: usize = 2;
+/// The time that it may take until a dormant partition is open, if many are due together.
+const OPENING_MS: u64 = 5 * 60_000;
 
 impl PartitionHandle {
     pub(crate) fn note_use(&self) {
@@ -40,11 +42,27 @@ impl PartitionHandle {
             || self.may_free_space_soon(settings)
     }
 
-    /// A log that is opened again does not know when its records arrived, so it would keep expired ones for longer.
     fn may_free_space_soon(&self, settings: &TopicSettings) -> bool {
         let marks = self.watermarks();
-        let soon = self.clock.now().plus_ms(2 * settings.retention_ms().unwrap_or(0).min(STAY_MS_MIN));
-        let expires = || self.log().retention_boundary(&total_retention(settings), soon, marks.committed).is_some();
-        marks.log_start < marks.committed && (self.check_disk().is_err() || expires())
+        let is_due = || self.needed_for_retention(settings).is_some_and(|at| at <= self.clock.now());
+        marks.log_start < marks.committed && (self.check_disk().is_err() || is_due())
+    }
+
+    /// Returns the time from which the log has to be open, so that its next records expire on time. That is well before they
+    /// do, because a log that is opened counts their minimum stay from then.
+    pub(crate) fn needed_for_retention(&self, settings: &TopicSettings) -> Option<Timestamp> {
+        let closed_ms = settings.retention_ms()?.saturating_sub(STAY_MS_MIN + OPENING_MS);
+        Some(self.log().first_segment_time()?.plus_ms(closed_ms))
+    }
+
+    /// Notes that the partition was dormant, and that this node has been its only leader since a term.
+    pub(crate) fn note_led_since(&self, since: Term) {
+        let _only_once = self.led_terms.set(since..=self.leadership().term);
+    }
+
+    /// Returns the first of the terms up to the present one between which only the log was closed and opened again.
+    pub fn led_since(&self) -> Term {
+        let term = self.leadership().term;
+        self.led_terms.get().filter(|terms| *terms.end() == term).map_or(term, |terms| *terms.start())
     }
 }

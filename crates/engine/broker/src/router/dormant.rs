@@ -27,6 +27,8 @@ const WAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Dormant {
     /// The last term in which this node has led the partition.
     pub(crate) term: Term,
+    /// See [`PartitionHandle::led_since`].
+    pub(crate) led_since: Term,
     /// `None` if its log has not been open since the node started.
     pub(crate) summary: Option<Arc<PartitionSummary>>,
 }

@@ -233,6 +233,11 @@ impl Log {
         Ok(())
     }
 
+    /// Returns the newest timestamp in the first segment with records. Retention by age begins when that is too old.
+    pub fn first_segment_time(&self) -> Option<Timestamp> {
+        self.inner.view().segments.iter().find_map(|segment| segment.end().max_timestamp)
+    }
+
     /// Returns the newest end of a sealed segment up to which `policy` allows everything to be deleted. Keeps all
     /// records from `below` on. The caller must not purge through an uncommitted entry, even if it has no records.
     pub fn retention_boundary(&self, policy: &RetentionPolicy, now: Timestamp, below: Offset) -> Option<Boundary> {

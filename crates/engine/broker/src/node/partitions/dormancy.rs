@@ -33,9 +33,7 @@ use crate::runtime::blocking;
 const STEP_PAUSE: Duration = Duration::from_millis(100);
 /// The size of a batch that is opened. Closing takes larger ones, so that it keeps up.
 const OPENED_PER_STEP: usize = 50;
-/// A dormant partition with records is opened for its retention after this fraction of `retention.ms`, within these bounds.
-const VISITS_PER_RETENTION: u64 = 10;
-const VISIT_MS_MIN: u64 = 60_000;
+/// The longest time for which a partition with records stays dormant. A consumer group that has kept them may be gone.
 const VISIT_MS_MAX: u64 = 24 * 3_600_000;
 
 /// Set while the last maintenance of a partition that can be dormant has left nothing to do. Clones share state.
@@ -96,7 +94,7 @@ impl Partitions {
                 && replica_generation::is_prepared(&self.spec.data, &partition, self.spec.node)
                 && let Some(Ok(term)) = self.spec.data.votes().get(key).map(term_of_vote)
             {
-                dormant.insert(id, Dormant { term, summary: None });
+                dormant.insert(id, Dormant { term, led_since: term, summary: None });
             }
         }
         tracing::info!(
@@ -208,9 +206,11 @@ impl Partitions {
 
     async fn close_if_unused(&self, id: TopicPartition, image: &MetadataImage) {
         let Some(topic) = image.topic_by_id(id.topic).filter(|topic| can_be_dormant(topic, id)) else { return };
-        let Some(log) = self.spec.table.borrow().open.get(&id).map(|open| open.log().clone()) else { return };
+        let Some(handle) = self.spec.table.borrow().open.get(&id).and_then(Open::partition).cloned() else { return };
+        let led_since = handle.led_since();
+        let needed_at = handle.scope().call(|| handle.needed_for_retention(&topic.settings)).flatten();
         let now = self.spec.clock.now();
-        if blocking(move || log.measure_disk(now)).await.is_err() {
+        if blocking(move || handle.measure_disk()).await.is_err() {
             return;
         }
         let settled = self.running().get(&id).and_then(|running| running.settled.0.lock().clone());
@@ -223,15 +223,14 @@ impl Partitions {
             };
             has_records = !summary.counts.held.is_empty();
             table.open.remove(&id);
-            table.dormant.insert(id, Dormant { term: summary.term(), summary: Some(Arc::new(summary)) });
+            table.dormant.insert(id, Dormant { term: summary.term(), led_since, summary: Some(Arc::new(summary)) });
             true
         });
         if !is_dormant {
             return;
         }
         if has_records {
-            let retention_ms = topic.settings.retention_ms().unwrap_or(u64::MAX);
-            let at = now.plus_ms((retention_ms / VISITS_PER_RETENTION).clamp(VISIT_MS_MIN, VISIT_MS_MAX));
+            let at = needed_at.unwrap_or(Timestamp::MAX).min(now.plus_ms(VISIT_MS_MAX));
             self.dormancy().with_records.insert(id, Visit { at, topic: Arc::clone(topic) });
         }
         self.close(id).await;

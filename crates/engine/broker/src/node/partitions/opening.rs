@@ -171,7 +171,11 @@ impl Partitions {
         }
         self.running().insert(id, running);
         self.spec.table.send_modify(|table| {
-            table.dormant.remove(&id);
+            if let Some(dormant) = table.dormant.remove(&id)
+                && let Some(handle) = open.partition().filter(|_| is_alone)
+            {
+                handle.note_led_since(dormant.led_since);
+            }
             table.open.insert(id, open);
         });
         let took_ms = self.spec.clock.instant().duration_since(began).as_millis();
