@@ -7,6 +7,7 @@ import signal
 import socket
 import statistics
 import struct
+import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -30,6 +31,7 @@ OPENED_PER_SECOND = 400
 """Somewhat less than the rate at which a node opens the logs that no client has asked for."""
 IDLE_SECONDS = 30
 """The longest pause between two samples of the console, so that a measurement includes one."""
+SETTLING_SECONDS = 10
 SAMPLES = 21
 FAILED = "failed"
 
@@ -194,7 +196,7 @@ def queue_scrape(binary: Path, data: Path, share: float) -> Rows:
     with started(binary, data, 1, partitions) as cluster, ThreadPoolExecutor(8) as pool:
         topics = cluster.create_idle(partitions)
         for number in range(topics):
-            cluster.command(f"queue create workers --topic idle-{number}")
+            cluster.command(f"queue create workers-{number} --topic idle-{number}")
         list(pool.map(lambda number: cluster.write(f"idle-{number % topics}", number // topics), range(partitions)))
         seconds = median_seconds(lambda: cluster.request("GET", "/metrics"), 5)
         yield "seconds for a scrape of queue groups", cells.number(seconds)
@@ -218,14 +220,33 @@ def metadata(binary: Path, data: Path, _share: float) -> Rows:
 
 def moves(binary: Path, data: Path, share: float) -> Rows:
     """Compare the latency of single writes before and while one of four nodes is decommissioned."""
-    with started(binary, data, 4, 0) as cluster, ThreadPoolExecutor(1) as pool:
-        cluster.command(f"topic create moved --partitions {BUSY_PARTITIONS}")
-        cluster.command(f"bench produce --topic moved --size 1024 --count {int(2_000_000 * share)}")
-        time.sleep(IDLE_SECONDS)
-        before = p99_until(cluster, pool.submit(time.sleep, IDLE_SECONDS))
-        during = p99_until(cluster, pool.submit(cluster.command, "cluster decommission 4 --yes --wait"))
-        yield "p99 of a producer before moves, ms", cells.number(1000 * before)
-        yield "p99 of a producer during moves, ms", cells.number(1000 * during)
+    for name, load in [("alone", 0), ("beside 10 MB/s", 10_000)]:
+        with started(binary, data, 4, 0) as cluster, ThreadPoolExecutor(1) as pool:
+            cluster.command(f"topic create moved --partitions {BUSY_PARTITIONS}")
+            cluster.command(f"bench produce --topic moved --size 1024 --count {int(2_000_000 * share)}")
+            with loaded(cluster, load):
+                time.sleep(SETTLING_SECONDS)
+                before = p99_until(cluster, pool.submit(time.sleep, IDLE_SECONDS))
+                during = p99_until(cluster, pool.submit(cluster.command, "cluster decommission 4 --yes --wait"))
+            yield f"p99 of a producer {name} before moves, ms", cells.number(1000 * before)
+            yield f"p99 of a producer {name} during moves, ms", cells.number(1000 * during)
+
+
+@contextlib.contextmanager
+def loaded(cluster: Cluster, rate: int) -> Iterator[None]:
+    """Write and read so many records of 1 KiB in a second, in the topic that is moved."""
+    if rate == 0:
+        yield
+        return
+    arguments = f"bench latency --topic moved --size 1024 --rate {rate} --seconds {2 * TIMEOUT_SECONDS}".split()
+    command = [str(cluster.binary), *arguments, "--server", cluster.server.addresses["grpc"][0]]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as load:
+        try:
+            yield
+            if load.poll() is not None:
+                raise RunError("the load has ended early")
+        finally:
+            load.kill()
 
 
 def p99_until(cluster: Cluster, work: Future[object]) -> float:
