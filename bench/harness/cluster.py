@@ -27,7 +27,7 @@ TOPIC_PARTITIONS = 200
 BUSY_PARTITIONS = 12
 REPLICAS_MAX = 100_000
 IMPORTED_QUEUES = 5_000
-OPENED_PER_SECOND = 400
+OPENED_PER_SECOND = 300
 """Somewhat less than the rate at which a node opens the logs that no client has asked for."""
 IDLE_SECONDS = 30
 """The longest pause between two samples of the console, so that a measurement includes one."""
