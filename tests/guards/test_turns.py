@@ -148,6 +148,5 @@ def test_a_read_of_many_streams_occupies_few_threads(scene, after):
         redis.xadd(STREAM, {"a": "b" * 500_000}, id="2-2")
         before = threads()
         redis.execute_command("XREAD", "COUNT", 1, "BLOCK", 500, "STREAMS", *[STREAM] * 1_000, *[after] * 1_000)
-    # Eight searches run at once, and a thread for each stream would make hundreds. On a busy machine, the pool also
-    # starts a thread whenever one that has just finished is still waiting for the CPU.
-    assert threads() - before <= 64
+    # Eight searches run at once, and a thread for each stream would make hundreds.
+    assert threads() - before <= 16

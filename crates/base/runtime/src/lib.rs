@@ -7,6 +7,7 @@
 
 pub mod admission;
 mod backoff;
+mod blocking;
 pub mod clock;
 mod gather;
 mod panic_scope;
@@ -15,9 +16,8 @@ pub mod shutdown;
 mod simulation;
 
 pub use backoff::Backoff;
+pub use blocking::{BlockingError, blocking};
 pub use gather::gather;
 pub use panic_scope::PanicScope;
 pub use seldom::Seldom;
-pub use simulation::{
-    Simulation, blocking, disk_delay, is_simulated, pseudo_random, run_turn, seeded, simulate, step_aside,
-};
+pub use simulation::{Simulation, disk_delay, is_simulated, pseudo_random, run_turn, seeded, simulate, step_aside};

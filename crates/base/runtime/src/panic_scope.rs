@@ -49,9 +49,7 @@ impl PanicScope {
     }
 
     fn fail_with(&self, panic: &(dyn Any + Send)) {
-        let formatted = panic.downcast_ref::<String>().map(String::as_str);
-        let message = formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
-        self.fail(format_args!("it panicked: {message}"));
+        self.fail(format_args!("it panicked: {}", message_of(panic)));
     }
 
     /// Notes a failure; only the first counts.
@@ -68,6 +66,11 @@ impl PanicScope {
     pub async fn failed(&self) -> &str {
         self.0.wait().await
     }
+}
+
+pub(crate) fn message_of(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 
 #[cfg(test)]

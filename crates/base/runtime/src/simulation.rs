@@ -1,8 +1,7 @@
-//! Work that waits for the disk, and random numbers: what a node needs from the runtime besides tasks and timers.
+//! The switch that puts a thread into a simulation, and the simulation's random numbers.
 //!
-//! Owns: the one place that passes work to blocking threads, and the switch that puts a thread into a simulation. There
-//! the same work runs in its turn on that thread, after a delay drawn from the seed, and a task does the work of a data
-//! directory's threads. So one seed gives one order of events (`docs/adr/065`).
+//! There, [blocking](crate::blocking) work runs in its turn on that thread, after a delay drawn from the seed, and a task
+//! does the work of a data directory's threads. So one seed gives one order of events (`docs/adr/065`).
 //!
 //! Never: simulates unless a test has requested it for its thread, with [`simulate`].
 #![allow(clippy::disallowed_methods, reason = "this is the place that uses blocking threads")]
@@ -12,9 +11,6 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::JoinError;
-
-use crate::PanicScope;
 
 thread_local! {
     static SIMULATED: Cell<Option<SeededRng>> = const { Cell::new(None) };
@@ -74,36 +70,13 @@ pub const fn pseudo_random(seed: u64, nth: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Runs work that waits for the disk, or needs the processor for long, outside the async threads.
-///
-/// # Errors
-/// When the work panicked, or the runtime is stopping.
-pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-    match disk_delay() {
-        Some(delay) => {
-            tokio::time::sleep(delay).await;
-            Ok(work())
-        }
-        None => tokio::task::spawn_blocking(work).await.inspect_err(note_panic),
-    }
-}
-
-/// Does work for a caller that cannot await [`blocking`]. If the work is long, another thread first takes over the other
-/// tasks of this one. A simulation has only one thread.
+/// Does work for a caller that cannot await [`blocking`](crate::blocking). If the work is long, another thread first
+/// takes over the other tasks of this one. A simulation has only one thread.
 pub fn step_aside<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     if is_long && Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
         return tokio::task::block_in_place(work);
     }
     work()
-}
-
-/// Most callers take the error for the end of the runtime, and would repeat work that panics for ever.
-fn note_panic(error: &JoinError) {
-    if error.is_panic()
-        && let Some(scope) = PanicScope::current()
-    {
-        scope.fail(error);
-    }
 }
 
 /// Returns the next delay of the simulated disk; `None` if the disk is not simulated.
@@ -125,6 +98,7 @@ pub fn run_turn(runtime: &tokio::runtime::Runtime, turn: std::pin::Pin<&mut dyn 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::blocking;
 
     #[test]
     fn one_seed_gives_one_row_of_numbers() {

@@ -9,10 +9,9 @@ use bytes::Bytes;
 use highwater_types::batch::{BatchError, BatchHeader, Compression, Record, RecordHeader};
 use highwater_types::shares::MemoryState;
 use tokio::sync::Semaphore;
-use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::runtime::{blocking, is_simulated};
+use crate::runtime::{BlockingError, blocking, is_simulated};
 
 /// Uncompressed batches of up to this many bytes are decoded inline, because a switch to another thread costs more.
 const INLINE_BYTES_MAX: usize = 256 * 1024;
@@ -28,7 +27,7 @@ static TURNS: LazyLock<Semaphore> =
 pub async fn decode_batches<T: Send + 'static>(
     batches: Vec<Bytes>,
     take: impl FnOnce(Vec<Bytes>) -> T + Send + 'static,
-) -> Result<T, JoinError> {
+) -> Result<T, BlockingError> {
     let has_compressed = batches.iter().any(is_compressed);
     if !has_compressed && batches.iter().map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX {
         return Ok(take(batches));
@@ -39,7 +38,7 @@ pub async fn decode_batches<T: Send + 'static>(
 }
 
 /// Waits in a task of its own, so that a caller which is not polled for a while holds up no other.
-async fn in_turn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+async fn in_turn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, BlockingError> {
     let task = tokio::spawn(async {
         let turn = TURNS.acquire().await;
         let done = blocking(move || {
@@ -48,9 +47,9 @@ async fn in_turn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
         });
         done.await
     });
-    match AbortOnDropHandle::new(task).await? {
+    match AbortOnDropHandle::new(task).await.unwrap_or(Err(BlockingError::Stopping)) {
         // A panic has to stop the caller's partition, as it does inline.
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        Err(BlockingError::Panicked(message)) => std::panic::resume_unwind(Box::new(message)),
         result => result,
     }
 }
