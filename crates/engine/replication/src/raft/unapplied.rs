@@ -26,13 +26,20 @@ const KEPT_ENTRIES: usize = 8;
 
 /// The headers, ordered by index. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unapplied(Arc<Mutex<VecDeque<Entry>>>);
+pub(super) struct Unapplied(Arc<Mutex<Headers>>);
+
+#[derive(Debug, Default)]
+struct Headers {
+    entries: VecDeque<Entry>,
+    /// The end of the last range that was taken.
+    applied_below: u64,
+}
 
 impl Unapplied {
     /// Notes the entries of an append, whose first record got `base_offset`.
     pub(super) fn appended(&self, entries: &[NewEntry], base_offset: Offset) {
         let Some(first) = entries.first() else { return };
-        let mut held = lock(&self.0);
+        let held = &mut lock(&self.0).entries;
         while held.pop_back_if(|entry| entry.id.index >= first.id.index).is_some() {}
         let room = ENTRIES_MAX.saturating_sub(held.len());
         held.extend(placed(entries, base_offset).take(room).filter_map(Placed::header_only));
@@ -41,13 +48,19 @@ impl Unapplied {
     /// Returns the entries from index `from` up to but not including `below`, if all of them are here. In any case, forgets
     /// the entries before `below`.
     pub(super) fn take(&self, from: u64, below: u64) -> Option<Vec<Entry>> {
-        let mut held = lock(&self.0);
+        let mut headers = lock(&self.0);
+        headers.applied_below = below;
+        let held = &mut headers.entries;
         let applied = held.partition_point(|entry| entry.id.index.get() < below);
         let taken: Vec<Entry> = held.drain(..applied).filter(|entry| entry.id.index.get() >= from).collect();
         if held.is_empty() {
             held.shrink_to(KEPT_ENTRIES);
         }
         (taken.len() as u64 == below.saturating_sub(from)).then_some(taken)
+    }
+
+    pub(super) fn is_applied(&self, index: u64) -> bool {
+        index < lock(&self.0).applied_below
     }
 }
 

@@ -53,7 +53,8 @@ impl LogStore {
     /// Does the same for openraft, which needs at least one entry: a damaged first one is returned as its placeholder.
     pub(super) async fn for_core(&self, first: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
         let index = LogIndex::new(first);
-        let mut entries = if self.log.is_old(index) {
+        // No commit waits for an entry that is applied already, and the page cache may have dropped it.
+        let mut entries = if self.unapplied.is_applied(first) || self.log.is_old(index) {
             // The read verifies each entry, which also brings it into memory for the thread that sends it.
             let store = self.clone();
             blocking(move || store.for_replication(first, below)).await.map_err(io::Error::other)??

@@ -362,3 +362,17 @@ async fn a_sole_member_is_elected_with_one_durable_vote() {
         assert_eq!(vote, Vote::new_committed(term, NODE.get()));
     }
 }
+
+#[tokio::test]
+async fn entries_for_a_replica_that_is_behind_are_not_read_on_the_async_thread() {
+    let rig = Rig::without_flusher();
+    let mut store = rig.store(&rig.log());
+    store.append([data(1, 0, 3), data(1, 1, 3)], IOFlushed::noop()).await.unwrap();
+    assert_eq!(store.to_apply(0, 1).count(), 1);
+    // In a simulation, work on a blocking thread always takes time.
+    let _simulation = crate::runtime::simulate(1);
+    assert!(store.limited_get_log_entries(1, 2).now_or_never().is_some(), "a commit waits for this one");
+    let mut applied = Box::pin(store.limited_get_log_entries(0, 2));
+    assert!(applied.as_mut().now_or_never().is_none());
+    assert_eq!(applied.await.unwrap().len(), 2);
+}
