@@ -16,7 +16,7 @@ mod queues;
 mod replicas;
 mod stopped;
 mod survey;
-mod wire;
+pub(crate) mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -368,7 +368,7 @@ impl ClusterDescription {
     /// Returns the report of a node about its replica of the metadata.
     pub async fn metadata_replica(&self, node: NodeId) -> Option<ReplicaDescription> {
         let request = DescribeReplicas { keys: vec![METADATA_LOG.to_bytes().to_vec().into()], ..Default::default() };
-        self.ask([node].into(), &request).await.pop()?.1.replicas.pop()
+        self.ask_one(node, request).await?.replicas.pop()
     }
 
     /// Returns whether a node is this one, or connected to it.
@@ -392,20 +392,26 @@ impl ClusterDescription {
     }
 
     async fn ask(&self, nodes: BTreeSet<NodeId>, request: &DescribeReplicas) -> Vec<(NodeId, ReplicasDescribed)> {
-        let ask = async |node| {
-            let request = ControlRequest { kind: Some(Ask::DescribeReplicas(request.clone())) };
-            let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.peers.ask(node, request)).await;
-            match answer.ok()?.ok()?.kind? {
-                Answer::ReplicasDescribed(described) => Some((node, described)),
-                _ => None,
-            }
-        };
-        let answers = stream::iter(nodes).map(ask).buffer_unordered(REQUESTS_MAX);
-        answers.filter_map(std::future::ready).collect().await
+        of_each(nodes, |node| async move { Some((node, self.ask_one(node, request.clone()).await?)) }).await
+    }
+
+    async fn ask_one(&self, node: NodeId, request: DescribeReplicas) -> Option<ReplicasDescribed> {
+        let request = ControlRequest { kind: Some(Ask::DescribeReplicas(request)) };
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.peers.ask(node, request)).await;
+        match answer.ok()?.ok()?.kind? {
+            Answer::ReplicasDescribed(described) => Some(described),
+            _ => None,
+        }
     }
 
     fn heard_ms(&self, node: NodeId) -> u64 {
         let heard = self.peers.heard(node).unwrap_or_default();
         u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)
     }
+}
+
+/// Asks some nodes, a limited number at a time, and returns the answers that have come.
+async fn of_each<T, F: Future<Output = Option<T>>>(nodes: BTreeSet<NodeId>, ask: impl FnMut(NodeId) -> F) -> Vec<T> {
+    let answers = stream::iter(nodes).map(ask).buffer_unordered(REQUESTS_MAX);
+    answers.filter_map(std::future::ready).collect().await
 }

@@ -12,8 +12,9 @@ use serde_json::json;
 use super::FRONTS;
 use super::amqp_queues::declare_with;
 use super::cluster::{Cluster, pass_seconds, seeds, simulate, simulate_seed};
+use super::conditions::create_users;
 use super::drivers::{NewDriver, QUEUE, Scene, amqp};
-use super::machine::Power;
+use super::machine::{FLOOR_BYTES, Power};
 use super::shared_queues::create_topic;
 
 const TOPIC: &str = "orders";
@@ -107,6 +108,28 @@ fn a_node_is_healthy_and_describes_a_topic_before_it_has_opened_all_logs() {
         let request = v1::DescribeTopicRequest { name: TOPIC.into() };
         let topic = cluster.admin(0, async |admin| admin.describe_topic(request).await).await.unwrap().topic.unwrap();
         assert_eq!(topic.partitions[399].high_watermark, Some(1));
+    });
+}
+
+#[test]
+fn a_log_that_was_not_opened_since_the_start_counts_for_the_share_of_its_user() {
+    simulate(1, async |cluster| {
+        create_topic(cluster, TOPIC, 900).await;
+        for _ in 0..40 {
+            let request = format!("POST /v1/topics/{TOPIC}/messages?partition=899");
+            cluster.ask(&request, json!("x".repeat(900_000))).await;
+        }
+        create_users(cluster).await;
+        // A user may hold nineteen times as much as stays free.
+        cluster.machine(0).leave_free(FLOOR_BYTES + (1 << 20));
+        restart(cluster).await;
+        let router = cluster.machine(0).serving().unwrap().router;
+        let has_no_share = async || {
+            cluster.machine(0).leave_free(FLOOR_BYTES + (1 << 20));
+            !router.disk_gate().full_topics().is_empty()
+        };
+        until("the share is used up", has_no_share).await;
+        assert!(router.dormant_count() > 100, "the last log has not been opened");
     });
 }
 

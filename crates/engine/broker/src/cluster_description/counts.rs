@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_proto::internal::v1::{
     DescribeReplicas, LedGroup, LedPartition, LedQueue, ReplicaDescription, ReplicasDescribed,
@@ -16,7 +15,7 @@ use highwater_proto::internal::v1::{
 use highwater_types::{FeatureLevel, Holes, NodeId, Offset, OffsetRange, TopicId, TopicPartition};
 
 use super::known_counts::Known;
-use super::{ClusterDescription, wire};
+use super::{ClusterDescription, of_each, wire};
 use crate::partition::PartitionHandle;
 use crate::router::Held;
 
@@ -130,8 +129,7 @@ impl ClusterDescription {
         let request = &DescribeReplicas { only_node: true, ..request };
         let others = self.others();
         self.known_counts.keep_only(&others);
-        let reports: Vec<_> = join_all(others.into_iter().map(|node| self.counts_of(node, request))).await;
-        let reports: Vec<_> = reports.into_iter().flatten().collect();
+        let reports = of_each(others, |node| self.counts_of(node, request)).await;
         let own = self.answer(request).await.led_partitions;
         // By partition, because an old leader and a new one may both report.
         let all = reports.iter().flat_map(|known| &known.partitions).cloned().chain(own);
@@ -141,7 +139,7 @@ impl ClusterDescription {
     async fn counts_of(&self, node: NodeId, request: &DescribeReplicas) -> Option<Arc<Known>> {
         let before = self.known_counts.of(node);
         let request = DescribeReplicas { known_digests: before.digests.clone(), ..request.clone() };
-        let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+        let answer = self.ask_one(node, request).await?;
         let known = Arc::new(before.with_changes(answer.led_digests, answer.led_partitions));
         self.known_counts.set(node, Arc::clone(&known));
         Some(known)
@@ -151,9 +149,9 @@ impl ClusterDescription {
     pub async fn count_groups(&self, partitions: HashMap<TopicPartition, PartitionCounts>) -> Vec<LedGroup> {
         let ends = |(id, counts)| (id, PartitionCounts { queues: Vec::new(), ..counts }.into_wire(id));
         let ends: Vec<_> = partitions.into_iter().map(ends).collect();
-        let of_others = join_all(self.others().into_iter().map(|node| self.groups_of(node, &ends))).await;
+        let of_others = of_each(self.others(), |node| self.groups_of(node, &ends)).await;
         let own = self.led_groups(&ends_in(&ends, &self.read_topics()));
-        of_others.into_iter().flatten().flatten().chain(own).collect()
+        of_others.into_iter().flatten().chain(own).collect()
     }
 
     /// Sends a node only the ends of the topics that its groups read, if it can name them.
@@ -161,13 +159,13 @@ impl ClusterDescription {
         let about_node = DescribeReplicas { only_node: true, ..Default::default() };
         let partitions = if self.router.image().feature_level() >= FeatureLevel::AUTOPILOT {
             let request = DescribeReplicas { with_read_topics: true, ..about_node.clone() };
-            let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+            let answer = self.ask_one(node, request).await?;
             ends_in(ends, &answer.read_topics)
         } else {
             ends.iter().map(|(_, end)| end.clone()).collect()
         };
         let request = DescribeReplicas { with_led_groups: true, partitions, ..about_node };
-        let (_, answer) = self.ask([node].into(), &request).await.pop()?;
+        let answer = self.ask_one(node, request).await?;
         Some(answer.led_groups)
     }
 

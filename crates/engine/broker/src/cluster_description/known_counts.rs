@@ -6,11 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use highwater_proto::internal::v1::LedPartition;
 use highwater_types::NodeId;
 use prost::Message;
+
+use crate::decisions::SharedImage;
 
 const PARTS: usize = 64;
 
@@ -56,23 +58,19 @@ impl Known {
 
 /// The last answers of the other nodes. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KnownCounts(Arc<Mutex<BTreeMap<NodeId, Arc<Known>>>>);
+pub(super) struct KnownCounts(SharedImage<BTreeMap<NodeId, Arc<Known>>>);
 
 impl KnownCounts {
     pub(super) fn of(&self, node: NodeId) -> Arc<Known> {
-        self.lock().get(&node).cloned().unwrap_or_default()
+        self.0.lock().get(&node).cloned().unwrap_or_default()
     }
 
     pub(super) fn set(&self, node: NodeId, known: Arc<Known>) {
-        self.lock().insert(node, known);
+        self.0.lock().insert(node, known);
     }
 
     pub(super) fn keep_only(&self, nodes: &BTreeSet<NodeId>) {
-        self.lock().retain(|node, _| nodes.contains(node));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Known>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().retain(|node, _| nodes.contains(node));
     }
 }
 

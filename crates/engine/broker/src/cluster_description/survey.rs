@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_metadata::Member;
 use highwater_metadata::plan::{Disk, Survey, Usage};
-use highwater_proto::internal::v1::{NodeDescription, ReplicasDescribed};
+use highwater_proto::internal::v1::{DescribeReplicas, NodeDescription, ReplicasDescribed};
 use highwater_types::{NodeId, TopicPartition};
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ impl ClusterDescription {
     /// Asks all nodes. Measuring the load may take a second.
     pub async fn survey(&self, with_load: bool) -> Surveyed {
         let baseline = if with_load { Some(self.baseline().await) } else { None };
-        let described = self.described(None).await;
+        let described = self.described_with(None, DescribeReplicas { with_unopened: true, ..Default::default() }).await;
         let mut survey = survey_of(&described);
         if let Some(baseline) = baseline {
             add_load(&mut survey, &described, &baseline, self.clock.instant());
@@ -75,13 +75,15 @@ pub fn survey_of(described: &[(NodeId, ReplicasDescribed)]) -> Survey {
     let is_upgrading = is_upgrading(nodes.map(|node| (node.version.as_str(), node.feature_level)));
     let mut survey = Survey { is_upgrading, ..Survey::default() };
     for (node, report) in described {
-        let mut stored_bytes = 0;
+        // A replica that is opened during the report is in it twice.
+        let mut sizes = BTreeMap::new();
         for replica in &report.replicas {
             let Some(id) = wire::partition(&replica.key) else { continue };
             let usage = survey.partitions.entry(id).or_default();
             usage.bytes = usage.bytes.max(replica.size_bytes);
-            stored_bytes += replica.size_bytes;
+            sizes.insert(id, replica.size_bytes);
         }
+        let stored_bytes = sizes.values().sum();
         survey.disks.extend(report.node.as_ref().map(|description| (*node, disk_of(description, stored_bytes))));
     }
     survey

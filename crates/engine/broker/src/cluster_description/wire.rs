@@ -9,14 +9,11 @@ use highwater_proto::internal::v1::{
     NodeDescription, OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed,
 };
 use highwater_storage::LogKey;
-use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::open_transaction::OpenTransaction;
-use highwater_types::{
-    FeatureLevel, Holes, LogIndex, NodeId, Offset, OffsetRange, PartitionId, Term, TopicId, TopicPartition,
-};
+use highwater_types::{FeatureLevel, Holes, LogIndex, NodeId, Offset, OffsetRange, Term, TopicId, TopicPartition};
 
 use super::{NodeReport, ReplicaReport};
-use crate::partition::log_key;
+use crate::partition::{log_key, partition_of};
 use crate::raft::{Members, PeerProgress};
 use crate::usage::Usage;
 
@@ -24,9 +21,8 @@ pub(super) fn key(partition: TopicPartition) -> Bytes {
     Bytes::copy_from_slice(&log_key(partition).to_bytes())
 }
 
-pub(super) fn partition(key: &[u8]) -> Option<TopicPartition> {
-    let key = LogKey::from_bytes(<[u8; LOG_KEY_BYTES]>::try_from(key).ok()?);
-    Some(TopicPartition { topic: TopicId::from_bytes(key.group()), partition: PartitionId::new(key.number()) })
+pub(crate) fn partition(key: &[u8]) -> Option<TopicPartition> {
+    Some(partition_of(LogKey::from_bytes(key.try_into().ok()?)))
 }
 
 pub(super) fn node(report: &NodeReport) -> NodeDescription {

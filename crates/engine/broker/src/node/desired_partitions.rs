@@ -85,7 +85,7 @@ pub(super) fn desired_among<'a>(
         for (partition, assignment) in topic.numbered_partitions() {
             if assignment.holds(node) {
                 let id = TopicPartition { topic: topic.id, partition };
-                desired.extend(desired_partition(image, node, id).map(|one| (id, one)));
+                desired.insert(id, DesiredPartition::new(id, topic, assignment, image, node));
             }
         }
     }
@@ -94,11 +94,9 @@ pub(super) fn desired_among<'a>(
 
 /// Returns one partition, if the image places it on `node`.
 pub(super) fn desired_partition(image: &MetadataImage, node: NodeId, id: TopicPartition) -> Option<DesiredPartition> {
-    let topic = Arc::clone(image.topic_by_id(id.topic)?);
-    let assignment = topic.partition(id.partition).filter(|assignment| assignment.holds(node))?.clone();
-    let is_restored = topic.origin.as_ref().is_some_and(|origin| origin.voters(id.partition).is_some());
-    let bootstrap = if is_restored { Bootstrap::Wait } else { bootstrap(image, &assignment, node) };
-    Some(DesiredPartition { id, topic, assignment, bootstrap })
+    let topic = image.topic_by_id(id.topic)?;
+    let assignment = topic.partition(id.partition).filter(|assignment| assignment.holds(node))?;
+    Some(DesiredPartition::new(id, topic, assignment, image, node))
 }
 
 /// Returns the behaviour of a replica on `node`.
@@ -115,6 +113,18 @@ fn bootstrap(image: &MetadataImage, assignment: &Assignment, node: NodeId) -> Bo
 }
 
 impl DesiredPartition {
+    fn new(
+        id: TopicPartition,
+        topic: &Arc<Topic>,
+        assignment: &Assignment,
+        image: &MetadataImage,
+        node: NodeId,
+    ) -> Self {
+        let is_restored = topic.origin.as_ref().is_some_and(|origin| origin.voters(id.partition).is_some());
+        let bootstrap = if is_restored { Bootstrap::Wait } else { bootstrap(image, assignment, node) };
+        Self { id, topic: Arc::clone(topic), assignment: assignment.clone(), bootstrap }
+    }
+
     pub(super) fn name(&self) -> GroupName {
         GroupName::Partition { topic: self.topic.name.clone(), id: self.id }
     }

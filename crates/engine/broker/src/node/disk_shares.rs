@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use highwater_metadata::TopicHolder;
-use highwater_types::TopicId;
 use highwater_types::shares::is_within_share;
+use highwater_types::{TopicId, TopicPartition};
 
 use crate::cluster_description::ClusterDescription;
 use crate::controller::health::NodeProblem;
@@ -62,15 +62,20 @@ fn takes_moves(held: u64, free: u64) -> bool {
 }
 
 fn holders(router: &Router) -> BTreeMap<TopicHolder, Held> {
-    let (image, mut holders) = (router.image(), BTreeMap::<_, Held>::new());
-    for (id, partition) in router.held_partitions() {
+    let image = router.image();
+    let allocated = |(id, held): (TopicPartition, router::Held)| {
+        let handle = held.open()?;
+        Some((id, handle.scope().call(|| handle.allocated_bytes()).unwrap_or(0)))
+    };
+    // A partition that is opened or closed meanwhile counts once.
+    let mut sizes = BTreeMap::from_iter(router.dormant_sizes());
+    sizes.extend(router.held_partitions().into_iter().filter_map(allocated));
+    let mut holders = BTreeMap::<_, Held>::new();
+    for (id, bytes) in sizes {
         // Without logins, every client may delete the topics of the others anyway.
         if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
             let held = holders.entry(topic.holder()).or_default();
-            held.bytes += match partition {
-                router::Held::Open(handle) => handle.scope().call(|| handle.allocated_bytes()).unwrap_or(0),
-                router::Held::Dormant(summary) => summary.counts.size_bytes,
-            };
+            held.bytes += bytes;
             held.topics.push(id.topic);
         }
     }

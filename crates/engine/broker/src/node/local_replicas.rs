@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
 use highwater_storage::Log;
-use highwater_storage::log_key::{LOG_KEY_BYTES, LogKey};
+use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::watch;
 
+use crate::cluster_description::wire;
 use crate::controller::METADATA_LOG;
 use crate::pace::Pace;
-use crate::partition::{log_key, partition_of};
+use crate::partition::log_key;
 use crate::planted::{self, Site};
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Dormant, Open, PartitionTable};
@@ -48,7 +49,7 @@ impl LocalReplicas {
         }
         let partitions = self.partitions.borrow();
         // Each new topic is asked for, so a request with keys must not visit the other partitions.
-        let mut ids: Vec<TopicPartition> = keys.iter().filter_map(|key| partition_with(key)).collect();
+        let mut ids: Vec<TopicPartition> = keys.iter().filter_map(|key| wire::partition(key)).collect();
         if keys.is_empty() {
             ids.extend(partitions.open.keys().chain(partitions.dormant.keys()));
         }
@@ -77,6 +78,7 @@ impl LocalReplicas {
             is_leader: true,
             serves: true,
             voters: vec![node],
+            size_bytes: dormant.size_bytes(),
             ..ReplicaDescription::default()
         };
         self.partitions.borrow().dormant.iter().filter(|(_, it)| it.summary.is_none()).map(describe).collect()
@@ -98,7 +100,7 @@ impl LocalReplicas {
         let partitions = self.partitions.borrow();
         let leads = partitions.open.values().filter(|open| open.replica().current_leadership().is_leader).count();
         let count = |number: usize| u32::try_from(number + partitions.dormant.len()).unwrap_or(u32::MAX);
-        let dormant_bytes = partitions.summaries().map(|(_, summary)| summary.counts.size_bytes);
+        let dormant_bytes = partitions.dormant.values().map(Dormant::size_bytes);
         let stored_bytes = partitions.open.values().map(Open::size_bytes).chain(dormant_bytes).sum();
         Counts { replicas: count(partitions.open.len()), leaders: count(leads), stored_bytes }
     }
@@ -115,10 +117,6 @@ impl LocalReplicas {
         }
         Counts { replicas: held, leaders: counts.leaders.min(held), ..*counts }
     }
-}
-
-fn partition_with(key: &[u8]) -> Option<TopicPartition> {
-    Some(partition_of(LogKey::from_bytes(key.try_into().ok()?)))
 }
 
 pub(super) fn description_of(id: TopicPartition, open: &Open) -> ReplicaDescription {

@@ -212,7 +212,7 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                 // On the heap, like the shutdown, so that an idle partition does not hold its memory.
                 Box::pin(partition.maintain(settings.clone(), defers)).await?;
                 let is_settled = is_settled && partition.may_become_idle();
-                self.settled.set(self.id, definition.filter(|_| is_settled), state);
+                self.settled.set(self.id, if is_settled { definition } else { None }, state);
                 let is_idle = is_settled && place.is_among_many();
                 woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
                 Ok::<(), ReplicaError>(())

@@ -44,6 +44,7 @@ use super::supervise::Failures;
 use super::{on_disk, replica_generation};
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
+use crate::decisions::SharedImage;
 use crate::disk_gate::DiskGate;
 use crate::partition::{ColdReads, TopicReaders, log_key};
 use crate::peer::Peers;
@@ -133,7 +134,7 @@ pub(super) struct Partitions {
     is_starting_alone: watch::Sender<bool>,
     withdrawals: Withdrawals,
     bucket_waits: BucketWaits,
-    dormancy: Mutex<Dormancy>,
+    dormancy: SharedImage<Dormancy>,
 }
 
 impl Partitions {
@@ -166,7 +167,7 @@ impl Partitions {
             is_starting_alone: watch::Sender::new(false),
             withdrawals,
             bucket_waits: BucketWaits::new(),
-            dormancy: Mutex::default(),
+            dormancy: SharedImage::default(),
         }
     }
 

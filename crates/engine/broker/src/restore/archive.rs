@@ -175,7 +175,9 @@ impl Archive {
         if self.router.has_unknown() {
             return Ok(());
         }
-        let (at, taken, held) = (self.clock.instant(), self.clock.now(), self.router.held_partitions());
+        let at = self.clock.instant();
+        let taken = self.clock.now();
+        let held = self.router.held_partitions();
         let outline_of = |held: Held| match held {
             Held::Open(handle) => handle.scope().call(|| handle.outline()),
             Held::Dormant(summary) => summary.outline.as_deref().cloned(),

@@ -31,6 +31,14 @@ pub(crate) struct Dormant {
     pub(crate) led_since: Term,
     /// `None` if its log has not been open since the node started.
     pub(crate) summary: Option<Arc<PartitionSummary>>,
+    /// The size of the files of such a log, which is measured within the first seconds after the start.
+    pub(crate) unopened_bytes: u64,
+}
+
+impl Dormant {
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.summary.as_ref().map_or(self.unopened_bytes, |summary| summary.counts.size_bytes)
+    }
 }
 
 /// The state of a partition when its log was closed. Its queue groups had no unfinished messages.
@@ -119,6 +127,11 @@ impl Router {
     /// Returns whether some partition has not been open since the node started.
     pub(crate) fn has_unknown(&self) -> bool {
         self.partitions.borrow().dormant.values().any(|dormant| dormant.summary.is_none())
+    }
+
+    /// Returns the sizes of all dormant partitions.
+    pub(crate) fn dormant_sizes(&self) -> Vec<(TopicPartition, u64)> {
+        self.partitions.borrow().dormant.iter().map(|(id, dormant)| (*id, dormant.size_bytes())).collect()
     }
 
     /// Returns the term in which this node has last led a partition, if that is dormant.

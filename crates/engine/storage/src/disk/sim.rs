@@ -337,6 +337,10 @@ impl Disk for SimDisk {
         self.look(|state| state.names.list(dir))
     }
 
+    fn used_bytes(&self, dir: &Path) -> Option<u64> {
+        self.look(|state| state.names.reserved_bytes_in(dir)).ok()
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let data = self.change(|state| {
             let place = state.names.place(path)?;

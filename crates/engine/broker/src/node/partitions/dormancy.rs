@@ -7,7 +7,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -33,6 +33,8 @@ use crate::runtime::blocking;
 const STEP_PAUSE: Duration = Duration::from_millis(100);
 /// The size of a batch that is opened. Closing takes larger ones, so that it keeps up.
 const OPENED_PER_STEP: usize = 50;
+/// The number of unopened logs whose size is measured in one step. The shares of the disk and the planner need it early.
+const MEASURED_PER_STEP: usize = 1_000;
 /// The longest time for which a partition with records stays dormant. A consumer group that has kept them may be gone.
 const VISIT_MS_MAX: u64 = 24 * 3_600_000;
 
@@ -67,6 +69,7 @@ pub(super) struct Dormancy {
     /// Those that have records, on which the settings of their topics act.
     with_records: BTreeMap<TopicPartition, Visit>,
     to_open: BTreeSet<TopicPartition>,
+    to_measure: Vec<TopicPartition>,
     to_close: Vec<TopicPartition>,
     next_search: Option<Instant>,
     next_batch: Option<Instant>,
@@ -94,14 +97,15 @@ impl Partitions {
                 && replica_generation::is_prepared(&self.spec.data, &partition, self.spec.node)
                 && let Some(Ok(term)) = self.spec.data.votes().get(key).map(term_of_vote)
             {
-                dormant.insert(id, Dormant { term, led_since: term, summary: None });
+                dormant.insert(id, Dormant { term, led_since: term, summary: None, unopened_bytes: 0 });
             }
         }
         tracing::info!(
             partitions = dormant.len(),
             "logs are opened at their first use, and the others in the background"
         );
-        self.dormancy().to_open = dormant.keys().copied().collect();
+        self.dormancy.lock().to_measure = dormant.keys().copied().collect();
+        self.dormancy.lock().to_open = dormant.keys().copied().collect();
         self.spec.table.send_modify(|table| table.dormant.extend(dormant));
         Ok(())
     }
@@ -116,7 +120,7 @@ impl Partitions {
 
     pub(super) fn forget_dormant(&self, ids: &[TopicPartition]) {
         self.spec.table.send_if_modified(|table| ids.iter().filter_map(|id| table.dormant.remove(id)).count() > 0);
-        let mut dormancy = self.dormancy();
+        let mut dormancy = self.dormancy.lock();
         for id in ids {
             dormancy.with_records.remove(id);
             dormancy.to_open.remove(id);
@@ -126,7 +130,7 @@ impl Partitions {
     /// Removes those from some partitions that are dormant and can stay so.
     pub(super) fn leave_dormant(&self, to_open: &mut BTreeMap<TopicPartition, DesiredPartition>) {
         let table = self.spec.table.borrow();
-        let dormancy = self.dormancy();
+        let dormancy = self.dormancy.lock();
         to_open.retain(|id, DesiredPartition { topic, .. }| {
             let has_new_settings = dormancy.with_records.get(id).is_some_and(|it| it.topic.settings != topic.settings);
             !table.dormant.contains_key(id) || !can_be_dormant(topic, *id) || has_new_settings
@@ -136,12 +140,14 @@ impl Partitions {
     /// Returns the time until [`Self::tend_dormant`] has work that no request announces.
     pub(super) fn next_dormancy_step(&self) -> Option<Duration> {
         let is_over_limit = self.running().len() > self.spec.open_max;
-        let dormancy = self.dormancy();
+        let dormancy = self.dormancy.lock();
         let has_batch = !dormancy.to_open.is_empty() || !dormancy.to_close.is_empty();
         let due = if has_batch {
             dormancy.next_batch
+        } else if is_over_limit || !dormancy.with_records.is_empty() {
+            dormancy.next_search
         } else {
-            dormancy.next_search.filter(|_| is_over_limit || !dormancy.with_records.is_empty())
+            None
         };
         due.map(|due| due.saturating_duration_since(self.spec.clock.instant()))
     }
@@ -151,14 +157,16 @@ impl Partitions {
         let now = self.spec.clock.instant();
         let mut to_open = self.spec.table.borrow().wanted.take();
         let mut to_close = Vec::new();
-        if self.dormancy().next_search.is_none_or(|due| due <= now) {
+        let mut to_measure = Vec::new();
+        if self.dormancy.lock().next_search.is_none_or(|due| due <= now) {
             self.search_for_work(now);
         }
         {
-            let mut dormancy = self.dormancy();
+            let mut dormancy = self.dormancy.lock();
             if dormancy.next_batch.is_none_or(|due| due <= now) {
                 dormancy.next_batch = Some(now + STEP_PAUSE);
                 to_close = std::iter::from_fn(|| dormancy.to_close.pop()).take(2 * OPENED_PER_STEP).collect();
+                to_measure = std::iter::from_fn(|| dormancy.to_measure.pop()).take(MEASURED_PER_STEP).collect();
                 to_open.extend(std::iter::from_fn(|| dormancy.to_open.pop_first()).take(OPENED_PER_STEP));
             }
         }
@@ -166,7 +174,21 @@ impl Partitions {
         let desired = to_open.into_iter().filter_map(|id| Some((id, desired_partition(image, self.spec.node, id)?)));
         let failed = self.open_all(desired.collect()).await;
         stream::iter(to_close).for_each_concurrent(CONCURRENT_MAX, |id| self.close_if_unused(id, image)).await;
+        if !to_measure.is_empty() {
+            self.measure_unopened(to_measure).await;
+        }
         failed
+    }
+
+    async fn measure_unopened(&self, ids: Vec<TopicPartition>) {
+        let data = Arc::clone(&self.spec.data);
+        let size_of = move |id| Some((id, data.disk().used_bytes(&data.log_path(log_key(id)))?));
+        let sizes: Vec<_> = blocking(|| ids.into_iter().filter_map(size_of).collect()).await.unwrap_or_default();
+        self.spec.table.send_modify(|table| {
+            for (id, bytes) in sizes {
+                table.dormant.entry(id).and_modify(|dormant| dormant.unopened_bytes = bytes);
+            }
+        });
     }
 
     /// Finds the partitions that have not been used since the last search, and the dormant ones that need maintenance.
@@ -175,7 +197,7 @@ impl Partitions {
         let wall = self.spec.clock.now();
         let gate = &self.spec.gate;
         let lacks_space = |id: &TopicPartition| gate.refuses_some() && gate.check_topic(id.topic).is_err();
-        let dormancy = &mut *self.dormancy();
+        let dormancy = &mut *self.dormancy.lock();
         let due = dormancy.with_records.extract_if(.., |id, visit| visit.at <= wall || lacks_space(id));
         dormancy.to_open.extend(due.map(|(id, _)| id));
         dormancy.to_close = unused;
@@ -223,7 +245,8 @@ impl Partitions {
             };
             has_records = !summary.counts.held.is_empty();
             table.open.remove(&id);
-            table.dormant.insert(id, Dormant { term: summary.term(), led_since, summary: Some(Arc::new(summary)) });
+            let term = summary.term();
+            table.dormant.insert(id, Dormant { term, led_since, summary: Some(Arc::new(summary)), unopened_bytes: 0 });
             true
         });
         if !is_dormant {
@@ -231,7 +254,7 @@ impl Partitions {
         }
         if has_records {
             let at = needed_at.unwrap_or(Timestamp::MAX).min(now.plus_ms(VISIT_MS_MAX));
-            self.dormancy().with_records.insert(id, Visit { at, topic: Arc::clone(topic) });
+            self.dormancy.lock().with_records.insert(id, Visit { at, topic: Arc::clone(topic) });
         }
         self.close(id).await;
         self.spec.data.forget_closed_log(log_key(id));
@@ -261,9 +284,5 @@ impl Partitions {
             })
         };
         handle.scope().call(summarize).flatten()
-    }
-
-    fn dormancy(&self) -> MutexGuard<'_, Dormancy> {
-        self.dormancy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

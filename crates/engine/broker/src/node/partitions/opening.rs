@@ -172,7 +172,8 @@ impl Partitions {
         self.running().insert(id, running);
         self.spec.table.send_modify(|table| {
             if let Some(dormant) = table.dormant.remove(&id)
-                && let Some(handle) = open.partition().filter(|_| is_alone)
+                && is_alone
+                && let Some(handle) = open.partition()
             {
                 handle.note_led_since(dormant.led_since);
             }

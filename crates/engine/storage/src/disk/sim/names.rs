@@ -262,12 +262,23 @@ impl Names {
 
     /// Returns the space that all files take.
     pub(super) fn reserved_bytes(&self) -> u64 {
-        let live = self.dirs.values().flat_map(|dir| dir.live.values());
-        live.map(|node| match node {
+        self.dirs.values().map(Dir::reserved_bytes).sum()
+    }
+
+    /// Returns the space that the files of one folder take.
+    pub(super) fn reserved_bytes_in(&self, path: &Path) -> io::Result<u64> {
+        let dir = self.dirs.get(&self.walk(&parts(path)?)?).ok_or(ErrorKind::NotFound)?;
+        Ok(dir.reserved_bytes())
+    }
+}
+
+impl Dir {
+    fn reserved_bytes(&self) -> u64 {
+        let bytes = |node: &Node| match node {
             Node::File(data) => lock(data).reserved_bytes,
             Node::Dir(_) => 0,
-        })
-        .sum()
+        };
+        self.live.values().map(bytes).sum()
     }
 }
 
