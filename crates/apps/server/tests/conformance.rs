@@ -13,6 +13,7 @@ mod conditions;
 mod consumer_members;
 mod damage;
 mod deletions;
+mod deposed_leaders;
 mod dormant;
 mod drivers;
 mod full_disks;

@@ -184,7 +184,11 @@ impl Reader {
 
     /// Confirms a result that its reader takes for the end of the partition.
     pub(super) async fn confirm(&self, request: &ReadFrom, result: ReadResult) -> Result<ReadResult, ReadError> {
-        if request.may_follow || result.bytes > 0 || result.next_offset < result.last_stable {
+        if request.may_follow || result.next_offset < result.last_stable {
+            return Ok(result);
+        }
+        // A reader that keeps up with its producers should not wait for a round trip.
+        if result.bytes > 0 && self.replica.has_lease() {
             return Ok(result);
         }
         let end = self.confirmed_end().await?;
@@ -339,6 +343,8 @@ impl Reader {
     pub(super) async fn resolve(&self, position: Position, latest: Timestamp) -> Result<ResolvedOffset, ReadError> {
         let high_watermark = match position {
             Position::End => self.confirmed_end().await?,
+            // A deposed leader would answer that no record is as new.
+            Position::Timestamp(_) if !self.replica.has_lease() => self.confirmed_end().await?,
             _ => self.high_watermark(false)?,
         };
         let log_start = self.log_start();

@@ -149,6 +149,14 @@ impl Replica {
             || group.leads_a_majority()
     }
 
+    /// Returns whether this replica leads, and a majority has answered it so recently that no other can have been elected.
+    /// The leader of an idle Raft group has no lease.
+    pub fn has_lease(&self) -> bool {
+        let group = self.raft_group();
+        let now = group.timer.now();
+        group.view.read(|view| view.has_lease(now))
+    }
+
     /// Returns whether the replica is in its steady state, in which it works without openraft's core.
     pub fn is_steady(&self) -> bool {
         self.raft_group().view.is_steady()
