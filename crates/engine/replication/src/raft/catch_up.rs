@@ -150,9 +150,14 @@ impl Progress {
         Self { rate, late_bytes: AtomicU64::new(0) }
     }
 
-    /// Notes that the replica is sent the log from its beginning.
+    /// Notes that the replica is new, so that it gets no grace.
     pub(super) fn begin_filling(&self) {
         self.late_bytes.store(GRACE_BYTES, Ordering::Relaxed);
+    }
+
+    /// Returns whether the replica is so far behind that the limit applies.
+    pub(super) fn is_far_behind(&self) -> bool {
+        self.late_bytes.load(Ordering::Relaxed) >= GRACE_BYTES
     }
 
     /// Waits until an append of `bytes` may be sent. `is_late` means that the Raft group has committed all of it

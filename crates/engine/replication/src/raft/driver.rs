@@ -49,6 +49,8 @@ pub(super) struct Driver {
     pub(super) undecided: VecDeque<Undecided>,
     /// The first entry of the Raft group, while it waits to be written between two cores.
     pub(super) first_entry: Option<MembershipEntry>,
+    /// Set if the last steady state has ended because it could not continue the log of a peer.
+    pub(super) has_peer_to_repair: bool,
     pub(super) view: SharedView,
     pub(super) network: GroupNetwork,
     pub(super) timer: Arc<ReplicaTimer>,

@@ -17,7 +17,6 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_types::{LogIndex, NodeId};
 use openraft::ChangeMembers;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 
 use super::read_barrier::ReadBarrierError;
@@ -27,6 +26,9 @@ use super::types::{TypeConfig, raft_node};
 
 /// The time after which a newcomer that makes no progress ends the call.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The interval at which a newcomer's progress is read. Waiting for openraft's metrics would keep its core running.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time that one call waits for a newcomer, even if it makes progress. The next call continues to wait.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -215,14 +217,12 @@ impl Replica {
     /// Waits until a member has the entries that the log has now, as long as it makes progress.
     async fn wait_for_present_end(&self, node: NodeId) -> Result<(), MembershipError> {
         let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
-        let core = self.core().await.map_err(|_| MembershipError::Stopped)?;
-        let mut metrics = core.metrics();
         let Matched { mut matched, end } = progress()?;
         while matched < Some(end) {
             let before = matched;
             let advancing = async {
                 while matched <= before {
-                    metrics.changed().await.map_err(|_| MembershipError::Stopped)?;
+                    tokio::time::sleep(PROGRESS_INTERVAL).await;
                     matched = progress()?.matched;
                 }
                 Ok::<(), MembershipError>(())

@@ -80,6 +80,7 @@ pub(super) async fn run(driver: &mut Driver, machine: &mut StateMachine) -> Resu
         // The caller may have stopped waiting.
         drop(reply.send(outcome));
     }
+    driver.has_peer_to_repair = role.needs_core();
     role.leave(driver);
     Ok(())
 }

@@ -13,11 +13,15 @@ const ABSENT_AFTER: Duration = Duration::from_secs(2);
 /// Returns whether the term and the members are settled, and a leader has nothing left to repair.
 ///
 /// `goal` is the last entry when the core was started or its term began. Every peer that answers has to have it, so the
-/// core finishes the work for which it was resumed.
-pub(super) fn is_settled(view: &View, goal: Option<LogIndex>, now: Instant) -> bool {
+/// core finishes the work for which it was resumed. A learner is filled by the steady state, which costs producers less,
+/// unless that has failed to continue the log of a peer.
+pub(super) fn is_settled(view: &View, goal: Option<LogIndex>, has_peer_to_repair: bool, now: Instant) -> bool {
     let is_repaired = |peer: &PeerView| {
-        peer.matched.is_some_and(|matched| Some(matched.index) >= goal && matched.term == view.term())
-            || peer.heard_at.is_none_or(|at| now >= at + ABSENT_AFTER)
+        let is_absent = peer.heard_at.is_none_or(|at| now >= at + ABSENT_AFTER);
+        let Some(matched) = peer.matched else { return is_absent };
+        let has_goal = Some(matched.index) >= goal && matched.term == view.term();
+        let can_be_filled = !has_peer_to_repair && !view.is_voter(peer.node);
+        is_absent || has_goal || can_be_filled
     };
     let has_role = match view.is_leader {
         true => view.is_voter(view.node) && view.peers.iter().all(is_repaired),

@@ -222,7 +222,7 @@ impl<'a> WithCore<'a> {
             && has_contact
             && (now >= self.stays_until || (view.is_leader && view.peers.is_empty() && is_drained))
             && !self.driver.recovery.is_active()
-            && parking::is_settled(view, self.goal.1, now);
+            && parking::is_settled(view, self.goal.1, self.driver.has_peer_to_repair, now);
         match self.hold {
             _ if may_park && is_drained => return true,
             Hold::Nothing if may_park => self.hold = Hold::ForParking(now + DRAIN_TIMEOUT),

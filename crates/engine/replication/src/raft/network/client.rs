@@ -167,7 +167,7 @@ pub(crate) struct ReplicaClient {
     target: NodeId,
     /// The lane of its appends.
     lane: Lane,
-    pub(super) progress: Progress,
+    pub(in crate::raft) progress: Progress,
     common: CommonEntries,
     core: OfCore,
     voters_loss: VotersLoss,

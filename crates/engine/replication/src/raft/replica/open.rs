@@ -102,6 +102,7 @@ impl Replica {
             taken: VecDeque::new(),
             undecided: VecDeque::new(),
             first_entry: None,
+            has_peer_to_repair: false,
             view,
             network: peers,
             timer,

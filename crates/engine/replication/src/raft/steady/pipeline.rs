@@ -5,12 +5,13 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
 use highwater_storage::{JOINED_ENTRIES_MAX, LogKey};
 use highwater_types::EntryId;
 use openraft::raft::AppendEntriesRequest;
@@ -25,6 +26,7 @@ use crate::raft::network::ReplicaClient;
 use crate::raft::types::{RaftEntry, Vote, entry_id, log_id};
 use crate::raft::view::PeerView;
 use crate::raft::wire::{self, AppendResponse, Reply, Request};
+use crate::runtime::blocking;
 
 /// An answered append that is younger than this replaces a heartbeat.
 const RECENT: Duration = Duration::from_millis(100);
@@ -82,6 +84,9 @@ enum State {
     NeedsCore,
 }
 
+/// The next entries for a peer; `None` if only the core can continue its log.
+type NextEntries = io::Result<Option<Vec<RaftEntry>>>;
+
 pub(super) struct Pipeline {
     pub(super) peer: PeerView,
     pub(super) is_voter: bool,
@@ -95,6 +100,8 @@ pub(super) struct Pipeline {
     to_tell: Option<EntryId>,
     /// Set if the peer had readers at its last append, so that it is told every commit.
     has_readers: bool,
+    /// The entries after `sent`, while a blocking thread reads them.
+    reading: Option<MaybeDone<BoxFuture<'static, NextEntries>>>,
     /// An append that waits for room on the link.
     sending: Option<(BoxFuture<'static, Option<Answer>>, Sent)>,
     in_flight: VecDeque<(Answer, Sent)>,
@@ -108,16 +115,21 @@ pub(super) struct Pipeline {
 impl Pipeline {
     /// A peer that has never answered is asked whether it has the log up to `last`.
     pub(super) fn new(peer: PeerView, is_voter: bool, last: EntryId, driver: &Driver) -> Self {
+        let client = driver.network.for_appends(peer.node);
+        if !is_voter && peer.matched < Some(last) {
+            client.progress.begin_filling();
+        }
         Self {
             peer,
             is_voter,
             confirmed_reads: 0,
-            client: Arc::new(driver.network.for_appends(peer.node)),
+            client: Arc::new(client),
             state: if peer.matched == Some(last) { State::Sending } else { State::Interrupted },
             sent: peer.matched.unwrap_or(last),
             told: None,
             to_tell: None,
             has_readers: false,
+            reading: None,
             sending: None,
             in_flight: VecDeque::new(),
             heartbeat: None,
@@ -140,6 +152,7 @@ impl Pipeline {
     pub(super) fn takes_after(&self, before: EntryId) -> bool {
         self.state == State::Sending
             && self.sent == before
+            && self.reading.is_none()
             && self.sending.is_none()
             && self.in_flight.len() < IN_FLIGHT_MAX
             && self.in_flight.iter().map(|(_, sent)| sent.bytes).sum::<usize>() < IN_FLIGHT_BYTES_MAX
@@ -161,6 +174,7 @@ impl Pipeline {
             self.in_flight.iter().is_sorted_by_key(|(_, sent)| sent.last),
             "appends to node {node} are out of order"
         );
+        assert!(self.state == State::Sending || self.reading.is_none(), "entries are read that cannot be sent");
         assert!(self.state != State::Interrupted || self.in_flight.is_empty(), "an append follows a failed one");
     }
 
@@ -195,32 +209,50 @@ impl Pipeline {
         if self.has_readers {
             self.announce(at.committed);
         }
+        if let Some(read) = self.reading.as_mut().and_then(|reading| Pin::new(reading).take_output()) {
+            self.reading = None;
+            self.send_entries(read?, at, store, now);
+        }
         if (self.sent < at.last || self.told < self.to_tell) && self.takes_after(self.sent) {
-            match self.next_entries(at.last, store)? {
-                Some(entries) => self.send(Outgoing::new(store.log().key(), at, self.sent, entries), at, now),
-                None => self.state = State::NeedsCore,
+            if self.sent < at.last && self.may_need_disk(store) {
+                self.begin_read(at.last, store.clone());
+            } else {
+                self.send_entries(entries_between(self.sent, at.last, store)?, at, store, now);
             }
         }
         Ok(())
     }
 
-    /// Returns `None` if the entries were purged or joined, may have to be read from the disk, or the first one is damaged.
-    fn next_entries(&self, last: EntryId, store: &LogStore) -> io::Result<Option<Vec<RaftEntry>>> {
-        if self.sent == last {
-            return Ok(Some(Vec::new()));
+    /// Returns whether the page cache may have dropped the next entries.
+    fn may_need_disk(&self, store: &LogStore) -> bool {
+        self.client.progress.is_far_behind() || store.log().is_old(self.sent.index.next())
+    }
+
+    fn begin_read(&mut self, last: EntryId, store: LogStore) {
+        let sent = self.sent;
+        let read = blocking(move || entries_between(sent, last, &store));
+        self.reading = Some(maybe_done(async { read.await.map_err(io::Error::other)? }.boxed()));
+        self.needs_poll = true;
+    }
+
+    fn send_entries(&mut self, entries: Option<Vec<RaftEntry>>, at: &Position, store: &LogStore, now: Instant) {
+        match entries {
+            Some(entries) => self.send(Outgoing::new(store.log().key(), at, self.sent, entries), at, now),
+            None => self.leave_to_core(),
         }
-        if store.log().state().purged > Some(self.sent) || store.log().is_old(self.sent.index.next()) {
-            return Ok(None);
-        }
-        let next = self.sent.index.next().get();
-        let entries = store.for_replication(next, last.index.next().get().min(next + JOINED_ENTRIES_MAX))?;
-        let is_plain = entries.iter().all(|entry| joined::run_of(entry).is_none());
-        Ok((is_plain && !entries.is_empty()).then_some(entries))
+    }
+
+    fn leave_to_core(&mut self) {
+        self.state = State::NeedsCore;
+        self.reading = None;
     }
 
     /// Puts requests on the link, and handles the answers that have arrived.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
         self.needs_poll = false;
+        if let Some(reading) = &mut self.reading {
+            let _is_taken_later = reading.poll_unpin(cx);
+        }
         match take_ready(&mut self.sending, cx) {
             Some((Some(answer), sent)) => self.in_flight.push_back((answer, sent)),
             Some((None, _)) => self.interrupt(),
@@ -252,9 +284,12 @@ impl Pipeline {
                 self.peer.caught_up_at = self.peer.caught_up_at.max(sent.catches_up.then_some(sent.at));
                 (self.peer.matched, self.state) = (self.peer.matched.max(Some(sent.last)), State::Sending);
             }
-            Reply::Append(AppendResponse::Conflict) => (self.peer.matched, self.state) = (None, State::NeedsCore),
+            Reply::Append(AppendResponse::Conflict) => {
+                self.peer.matched = None;
+                self.leave_to_core();
+            }
             // A higher vote, above all. The core gets the same answer, and steps down.
-            _ => return self.state = State::NeedsCore,
+            _ => return self.leave_to_core(),
         }
         self.peer.heard_at = self.peer.heard_at.max(Some(sent.at));
         self.confirmed_reads = self.confirmed_reads.max(sent.reads);
@@ -262,11 +297,28 @@ impl Pipeline {
 
     /// Gives up the appends in flight: the peer refuses all that follow a failed one.
     fn interrupt(&mut self) {
-        (self.sending, self.in_flight, self.told) = (None, VecDeque::new(), None);
+        self.reading = None;
+        self.sending = None;
+        self.in_flight = VecDeque::new();
+        self.told = None;
         if let (State::Sending, Some(matched)) = (self.state, self.peer.matched) {
             (self.state, self.sent) = (State::Interrupted, matched);
         }
     }
+}
+
+/// Returns the first entries after `sent`, or `None` if they were purged or joined, or the first one is damaged.
+fn entries_between(sent: EntryId, last: EntryId, store: &LogStore) -> NextEntries {
+    if sent == last {
+        return Ok(Some(Vec::new()));
+    }
+    if store.log().state().purged > Some(sent) {
+        return Ok(None);
+    }
+    let next = sent.index.next().get();
+    let entries = store.for_replication(next, last.index.next().get().min(next + JOINED_ENTRIES_MAX))?;
+    let is_plain = entries.iter().all(|entry| joined::run_of(entry).is_none());
+    Ok((is_plain && !entries.is_empty()).then_some(entries))
 }
 
 fn take_ready<T>(slot: &mut Option<(BoxFuture<'static, T>, Sent)>, cx: &mut Context<'_>) -> Option<(T, Sent)> {

@@ -16,6 +16,7 @@ use crate::raft::raft_groups::RaftGroups;
 use crate::raft::{PeerNetwork, Replica, ReplicaSpec};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+const CATCH_UP_BYTES_PER_SECOND: u64 = 1_000_000;
 
 /// A node with one replica.
 pub(super) struct Member {
@@ -47,7 +48,7 @@ async fn member_on(rig: Rig, network: &MemoryNetwork, number: u64) -> Member {
     let (log, _) = crate::raft::open_log(&rig.data, KEY, &rig.options, "test", true, &|| false).unwrap();
     let seen = Seen::default();
     let spec = rig.spec(log.clone(), seen.clone());
-    let network = PeerNetwork::new(peers.clone());
+    let network = PeerNetwork::new(peers.clone()).with_catch_up_rate(CATCH_UP_BYTES_PER_SECOND);
     tokio::spawn(network.clone().run_timers(rig.clock.clone(), std::future::pending()));
     let groups = network.groups().clone();
     let replica = Replica::open(ReplicaSpec { node, network, ..spec }).await.unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use highwater_storage::{EntryKind, RetentionPolicy};
-use highwater_types::EntryId;
+use highwater_types::{EntryId, NodeId};
 use openraft::raft::VoteRequest;
 use tokio::time::{sleep, timeout};
 
@@ -75,6 +75,28 @@ async fn a_follower_that_is_down_needs_no_core_and_catches_up() {
     cluster.restart(rig, down).await;
     cluster.until_committed(end, [down]).await;
     assert_eq!(cluster.member(down).seen.entries(), settled(&cluster).await.seen.entries());
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_newcomer_is_filled_without_the_core_of_its_leader() {
+    let cluster = Cluster::start_with_spare(1).await;
+    let leader = cluster.leader(&[]).await;
+    let newcomer = cluster.member(NodeId::new(4));
+    // Four seconds at the rate of catching up.
+    for _ in 0..80 {
+        leader.replica.propose(EntryKind::Data, batch(1, 50_000, None)).await.unwrap();
+    }
+    let voters = cluster.nodes().into_iter().collect();
+    let watching = async {
+        let is_filling = || newcomer.log.state().last.is_some() && newcomer.log.state().last < leader.log.state().last;
+        until(|| is_filling() && leader.replica.is_steady() && leader.replica.status().members.voters.len() == 3).await;
+        write(leader, 10).await
+    };
+    let (changed, end) = tokio::join!(leader.replica.change_members(&voters), watching);
+    changed.unwrap();
+    cluster.until_committed(end, cluster.nodes()).await;
+    assert_eq!(newcomer.seen.entries(), leader.seen.entries());
     cluster.shutdown().await;
 }
 
