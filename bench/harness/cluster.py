@@ -227,9 +227,12 @@ def moves(binary: Path, data: Path, share: float) -> Rows:
             with loaded(cluster, load):
                 time.sleep(SETTLING_SECONDS)
                 before = p99_until(cluster, pool.submit(time.sleep, IDLE_SECONDS))
+                began = time.monotonic()
                 during = p99_until(cluster, pool.submit(cluster.command, "cluster decommission 4 --yes --wait"))
+                took = time.monotonic() - began
             yield f"p99 of a producer {name} before moves, ms", cells.number(1000 * before)
             yield f"p99 of a producer {name} during moves, ms", cells.number(1000 * during)
+            yield f"seconds for these moves {name}", cells.number(took)
 
 
 @contextlib.contextmanager

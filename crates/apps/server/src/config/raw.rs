@@ -388,8 +388,8 @@ options! {
         open_replicas: u32 = "10000";
         /// The rate limit, in bytes per second, at which this node sends data to lagging replicas of the partitions
         /// that it leads: new ones, and those of a node that was down. All of them share it; in-sync replicas are not
-        /// throttled. While producers write, only an eighth of it is used, or slightly more than they write. From 1MiB
-        /// to 1TiB.
+        /// throttled. While producers write, an eighth of it is used, and down to 1/32 if they are delayed, but always
+        /// more than they write. From 1MiB to 1TiB.
         catch_up_bytes_per_second: ByteSize = "\"256MiB\"";
         /// The maximum idle time while a request is being received, from 1s to 10m. After it, the request is dropped
         /// and its memory freed.

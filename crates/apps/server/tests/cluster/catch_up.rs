@@ -28,7 +28,8 @@ fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
             || cluster.handle(away, &topic, 0).is_none_or(|handle| Some(handle.watermarks().log_end) <= end);
         let mut acknowledged = 0;
         while is_behind() {
-            assert!(began.elapsed() < TIMEOUT, "it ends");
+            // At the least share of the limit, it takes 64 s.
+            assert!(began.elapsed() < 3 * TIMEOUT, "it ends");
             cluster.append(&topic, 0, b"meanwhile").await;
             acknowledged += 1;
         }

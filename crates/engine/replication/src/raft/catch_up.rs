@@ -4,12 +4,14 @@
 //! Owns: the rate, shared by all Raft groups of the node, and the decision which appends it applies to.
 //! Never: slows down a replica that keeps up, or buffers anything: the sender waits with its bytes.
 //!
-//! While producers write, the limit drops to an eighth, or to a little more than the rate of the producers if that is
-//! higher: a replica that is filled more slowly than its log grows never catches up.
+//! While producers write, only a [`share`] of the limit is used, or a little more than the rate of the producers if that
+//! is higher: a replica that is filled more slowly than its log grows never catches up.
 //!
 //! An append counts as catching up once the same replica was sent more than [`GRACE_BYTES`] in a row that the Raft
 //! group had already committed without it. A replica that keeps up receives entries before they are committed, and one
 //! that is only slightly slower than the others stays within the grace. A replica with an empty log has no grace.
+
+mod share;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use self::share::Share;
 use crate::clock::Clock;
 use crate::sync::lock;
 
@@ -31,8 +34,6 @@ const WINDOW: Duration = Duration::from_secs(1);
 /// Below both of these rates, the limit is not lowered. The cluster's own entries stay below them.
 const IDLE_BYTES_PER_SECOND: u64 = 1024 * 1024;
 const IDLE_APPENDS_PER_SECOND: u64 = 20;
-/// The divisor of the limit while producers write.
-const BUSY_SHARE: u64 = 8;
 
 /// The catch-up limit of a node. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -51,6 +52,7 @@ struct State {
     /// The time at which everything admitted so far has been sent at the limited rate.
     paid_until: Option<Instant>,
     live: LiveTraffic,
+    share: Share,
 }
 
 /// The traffic to replicas that keep up, which is what producers write.
@@ -114,7 +116,8 @@ impl Inner {
         let now = self.clock.instant();
         let mut state = lock(&self.state);
         state.live.end_window(now);
-        let rate = self.rate_beside(state.live.per_second);
+        let share = state.share.for_piece(now);
+        let rate = self.rate_beside(state.live.per_second, share);
         let rested = now.checked_sub(BURST).unwrap_or(now);
         let turn = state.paid_until.map_or(rested, |paid| paid.max(rested));
         let micros = u128::from(bytes) * 1_000_000 / u128::from(rate);
@@ -123,12 +126,14 @@ impl Inner {
     }
 
     /// Returns the limit, in bytes per second, while producers write so much in a second.
-    fn rate_beside(&self, live: Traffic) -> u64 {
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss, reason = "a rate")]
+    fn rate_beside(&self, live: Traffic, share: f64) -> u64 {
         if live.bytes < IDLE_BYTES_PER_SECOND && live.appends < IDLE_APPENDS_PER_SECOND {
             return self.bytes_per_second_max;
         }
         let above = live.bytes.saturating_add(live.bytes / 4);
-        above.max(self.bytes_per_second_max / BUSY_SHARE).clamp(1, self.bytes_per_second_max)
+        let shared = (self.bytes_per_second_max as f64 * share) as u64;
+        above.max(shared).clamp(1, self.bytes_per_second_max)
     }
 
     fn note_live(&self, bytes: u64) {
@@ -153,6 +158,13 @@ impl Progress {
     /// Notes that the replica is new, so that it gets no grace.
     pub(super) fn begin_filling(&self) {
         self.late_bytes.store(GRACE_BYTES, Ordering::Relaxed);
+    }
+
+    /// Notes that the replica has acknowledged entries which were not committed when they were sent.
+    pub(super) fn note_acknowledged(&self, sent_at: Instant, now: Instant) {
+        if let Some(inner) = &self.rate.0 {
+            lock(&inner.state).share.note_acknowledged(now.saturating_duration_since(sent_at), now);
+        }
     }
 
     /// Returns whether the replica is so far behind that the limit applies.
@@ -221,9 +233,9 @@ mod tests {
     fn producers_are_left_most_of_it_and_filling_still_ends() {
         let rate = CatchUp::at(256 * MIB as u64, Clock::system());
         let inner = rate.0.unwrap();
-        let beside = |live: usize| inner.rate_beside(Traffic { bytes: live as u64, appends: 1 }) / MIB as u64;
+        let beside = |live: usize| inner.rate_beside(Traffic { bytes: live as u64, appends: 1 }, 0.125) / MIB as u64;
         assert_eq!(
-            inner.rate_beside(Traffic { bytes: 5_000, appends: 50 }),
+            inner.rate_beside(Traffic { bytes: 5_000, appends: 50 }, 0.125),
             32 * MIB as u64,
             "small records count too"
         );

@@ -194,7 +194,7 @@ impl Role for Leader {
     fn advance(&mut self, driver: &mut Driver, cx: &mut Context<'_>) -> Result<LogIndex, End> {
         let now = driver.timer.now();
         loop {
-            self.pipelines.iter_mut().for_each(|pipeline| pipeline.poll(cx));
+            self.pipelines.iter_mut().for_each(|pipeline| pipeline.poll(cx, now));
             self.commit(now);
             if !self.proposals.is_empty() {
                 self.append(driver, now)?;

@@ -42,7 +42,14 @@ pub(super) struct Position {
 
 impl Position {
     fn sent(&self, last: EntryId, bytes: usize, now: Instant) -> Sent {
-        Sent { last, reads: self.reads, at: now, bytes, catches_up: last >= self.committed }
+        Sent {
+            last,
+            reads: self.reads,
+            at: now,
+            bytes,
+            catches_up: last >= self.committed,
+            is_live: last > self.committed,
+        }
     }
 
     fn request(&self, before: EntryId, entries: Vec<RaftEntry>) -> Request {
@@ -74,6 +81,8 @@ struct Sent {
     bytes: usize,
     /// Set if `last` was at least the last committed entry.
     catches_up: bool,
+    /// Set if `last` was not committed yet.
+    is_live: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -248,7 +257,7 @@ impl Pipeline {
     }
 
     /// Puts requests on the link, and handles the answers that have arrived.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Instant) {
         self.needs_poll = false;
         if let Some(reading) = &mut self.reading {
             let _is_taken_later = reading.poll_unpin(cx);
@@ -265,6 +274,9 @@ impl Pipeline {
             match answer.ok().and_then(|frame| wire::decode_reply(frame).ok()) {
                 Some(reply) => {
                     self.has_readers = matches!(reply, Reply::AppendedForReaders);
+                    if sent.is_live {
+                        self.client.progress.note_acknowledged(sent.at, now);
+                    }
                     self.answered(&reply, sent);
                 }
                 None => self.interrupt(),
