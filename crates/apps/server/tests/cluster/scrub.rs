@@ -34,9 +34,17 @@ async fn start(nodes: usize, rate: &str) -> (Cluster, Arc<Topic>) {
     (cluster, topic)
 }
 
+/// A follower that gets two large records at once may begin its next segment with the first, so each one is awaited.
+async fn append_everywhere(cluster: &Cluster, topic: &Topic, value: &[u8]) {
+    cluster.append(topic, 0, value).await;
+    if value.len() > 1 {
+        cluster.until_caught_up(topic, 0).await;
+    }
+}
+
 async fn fill(cluster: &Cluster, topic: &Topic) {
     for value in values() {
-        cluster.append(topic, 0, &value).await;
+        append_everywhere(cluster, topic, &value).await;
     }
     until_filled(cluster, topic).await;
 }
@@ -209,7 +217,8 @@ fn a_new_leader_passes_damage_that_no_replica_can_repair_and_none_needs() {
     with_a_probe_into_damage(async |cluster, topic| {
         // A search in this log begins at entry 24, shortly before the last record of the first segment.
         for byte in 1..=48 {
-            cluster.append(topic, 0, &vec![byte; if (21..=26).contains(&byte) { 200_000 } else { 1 }]).await;
+            let bytes = if (21..=26).contains(&byte) { 200_000 } else { 1 };
+            append_everywhere(cluster, topic, &vec![byte; bytes]).await;
         }
         cluster.until_caught_up(topic, 0).await;
         cluster.stop_all().await;
@@ -227,7 +236,7 @@ fn a_new_leader_whose_probe_begins_at_an_entry_without_an_intact_copy_keeps_its_
     with_a_probe_into_damage(async |cluster, topic| {
         // In a log as short as this one, the probes pass over every entry.
         for value in &values()[..7] {
-            cluster.append(topic, 0, value).await;
+            append_everywhere(cluster, topic, value).await;
         }
         cluster.until_caught_up(topic, 0).await;
         cluster.stop_all().await;
