@@ -1,6 +1,6 @@
 //! Tracks which stream serves which member.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -8,7 +8,7 @@ use highwater_api_core::locked;
 use highwater_groups::consumer::{GroupId, MemberId};
 use tokio_util::sync::CancellationToken;
 
-type Table = HashMap<(GroupId, MemberId), (u64, CancellationToken)>;
+type Table = BTreeMap<(GroupId, MemberId), (u64, CancellationToken)>;
 
 /// The members that streams of this node serve. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,7 @@
 //!
 //! Never: carries more than a hint. A member whose front misses it gets the same information with its next heartbeat.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_groups::consumer::GroupId;
@@ -13,7 +13,7 @@ const SWEEP_AT: usize = 1_024;
 
 /// The watches of a coordinator's consumer groups. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RebalanceNotifier(Arc<Mutex<HashMap<GroupId, watch::Sender<()>>>>);
+pub(super) struct RebalanceNotifier(Arc<Mutex<BTreeMap<GroupId, watch::Sender<()>>>>);
 
 impl RebalanceNotifier {
     /// Returns a watch that changes when the consumer group rebalances.
@@ -33,7 +33,7 @@ impl RebalanceNotifier {
         groups.iter().filter_map(|group| watches.get(group)).for_each(|watch| watch.send_replace(()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<GroupId, watch::Sender<()>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, watch::Sender<()>>> {
         // Every change is a single step, so a panic cannot leave the map inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,6 +1,7 @@
 //! The table of the partitions of this node. One task changes it, and the router reads it.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use highwater_types::TopicPartition;
@@ -8,12 +9,15 @@ use highwater_types::TopicPartition;
 use super::Open;
 use super::dormant::{Dormant, PartitionSummary, Wanted};
 
+/// Its order is the same in every run, as the simulation needs. Clients cannot choose the keys, so a fixed hash is safe.
+type ByPartition<T> = HashMap<TopicPartition, T, BuildHasherDefault<DefaultHasher>>;
+
 /// By topic id, because a topic that is created again under the same name is a different one. No partition is in both maps.
 #[derive(Debug, Default)]
 pub(crate) struct PartitionTable {
     /// The Raft groups that run.
-    pub(crate) open: HashMap<TopicPartition, Open>,
-    pub(crate) dormant: HashMap<TopicPartition, Dormant>,
+    pub(crate) open: ByPartition<Open>,
+    pub(crate) dormant: ByPartition<Dormant>,
     pub(crate) wanted: Wanted,
 }
 
