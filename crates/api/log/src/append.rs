@@ -85,19 +85,41 @@ impl Future for PendingAppend {
     }
 }
 
+/// A batch for [`LocalReplica::append`].
+#[derive(Debug)]
+pub enum Offered {
+    /// A client has encoded it.
+    Received(Bytes),
+    /// This node has encoded it, so only its size is checked.
+    Built(ValidBatch),
+}
+
+impl Offered {
+    const fn bytes(&self) -> &Bytes {
+        match self {
+            Self::Received(bytes) => bytes,
+            Self::Built(batch) => batch.bytes(),
+        }
+    }
+}
+
 impl LocalReplica {
-    /// Checks a batch as it was received, and queues it. Waits for the check of a large batch, and for room in the
+    /// Checks a batch, and queues it. Waits for the check of a large batch, and for room in the
     /// partition's queue, which is the back-pressure.
     pub async fn append(
         &self,
         service: &LogService,
-        batch: Bytes,
+        batch: Offered,
         options: AppendOptions,
     ) -> Result<PendingAppend, ApiError> {
-        let mut span = service.tracer().publish(self.topic.name.as_str(), self.partition, Some(&batch));
+        let mut span = service.tracer().publish(self.topic.name.as_str(), self.partition, Some(batch.bytes()));
         let queued = async {
             service.check_not_audit(&self.topic.name)?;
-            let batch = service.intake().check(batch, self.message_bytes_max(), service.holder()).await?;
+            let bytes_max = self.message_bytes_max();
+            let batch = match batch {
+                Offered::Received(bytes) => service.intake().check(bytes, bytes_max, service.holder()).await?,
+                Offered::Built(batch) => batch.within(bytes_max)?,
+            };
             service.check_batch_headers(&self.topic, &batch).await?;
             self.append_checked(service, batch, None, options).await
         };

@@ -13,11 +13,10 @@ mod tasks;
 use std::collections::VecDeque;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use highwater_api_core::{ApiError, Result};
 use highwater_metadata::Topic;
-use highwater_types::batch::{BatchBuilder, Compression};
+use highwater_types::batch::{BatchBuilder, Compression, ValidBatch};
 use highwater_types::{Timestamp, limits};
 
 pub use self::tasks::{Task, Tasks, Writer};
@@ -150,13 +149,13 @@ impl<S: Default, P: Future<Output = Result<AppendAck>>> Appender<S, P> {
     }
 
     /// Encodes the open batch, if there is one. The writer sends it, and hands its state back with [`Self::track`].
-    pub fn close(&mut self) -> Option<(Result<Bytes>, S)> {
+    pub fn close(&mut self) -> Option<(Result<ValidBatch>, S)> {
         if std::mem::take(&mut self.fill).count == 0 {
             return None;
         }
         // A buffer that is kept would hold on to the memory of its batch.
         let builder = std::mem::replace(&mut self.builder, BatchBuilder::new(Compression::None));
-        Some((builder.finish().map_err(ApiError::from), std::mem::take(&mut self.open)))
+        Some((builder.finish_valid().map_err(ApiError::from), std::mem::take(&mut self.open)))
     }
 
     /// Takes a closed batch with the future of its outcome, or with the reason why it was not sent.
@@ -224,7 +223,7 @@ mod tests {
             prop_assert!(appender.close().is_none());
             let mut rest = shapes.as_slice();
             for (bytes, numbers) in batches {
-                let bytes = bytes.unwrap();
+                let bytes = bytes.unwrap().into_bytes();
                 let stored: Vec<_> = records(bytes.clone()).unwrap().map(|record| record.unwrap().value.unwrap()[0]).collect();
                 prop_assert_eq!(&stored, &numbers);
                 prop_assert_eq!(usize::from(numbers[0]), shapes.len() - rest.len());

@@ -183,11 +183,13 @@ impl LogService {
         idempotency_key: &str,
     ) -> Result<(TopicPartition, ValidBatch)> {
         let topic = self.router.topic(&TopicName::new(topic)?)?;
-        let is_encoded = matches!(payload, Some(v1::produce_request::Payload::Batch(_)));
-        let (partition, bytes) = match payload {
+        let bytes_max = topic.settings.message_bytes_max();
+        let (partition, batch) = match payload {
             Some(v1::produce_request::Payload::Batch(bytes)) => {
                 let partition = partition.ok_or_else(|| ApiError::invalid("a batch must specify a partition"))?;
-                (PartitionId::new(partition), bytes)
+                let batch = self.intake().check(bytes, bytes_max, self.holder()).await?;
+                self.check_batch_headers(&topic, &batch).await?;
+                (PartitionId::new(partition), batch)
             }
             Some(v1::produce_request::Payload::Records(plain)) => {
                 self.check_headers(&topic, &plain.records)?;
@@ -199,14 +201,10 @@ impl LogService {
                         topic.partition_count(),
                     )?,
                 };
-                (partition, plain::batch_of(&plain.records, self.clock.now())?)
+                (partition, plain::batch_of(&plain.records, self.clock.now())?.within(bytes_max)?)
             }
             None => return Err(ApiError::invalid("the request has neither a batch nor records")),
         };
-        let batch = self.intake().check(bytes, topic.settings.message_bytes_max(), self.holder()).await?;
-        if is_encoded {
-            self.check_batch_headers(&topic, &batch).await?;
-        }
         let id = TopicPartition { topic: topic.id, partition };
         self.router.wake(id).await;
         Ok((id, batch))

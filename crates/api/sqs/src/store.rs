@@ -7,6 +7,7 @@ use highwater_api_log::{Publish, Published};
 use highwater_api_queues::sqs_queues::{Outcome, Position, address_to, key_of, record};
 use highwater_metadata::{SqsQueue, Topic};
 use highwater_proto::v1;
+use highwater_types::batch::ValidBatch;
 use highwater_types::protocol_headers::SQS_SENDER;
 use highwater_types::{FeatureLevel, Operation, PartitionId, QuotaKind};
 
@@ -55,7 +56,8 @@ impl SqsService {
             let (records, tracer): (Vec<_>, _) = (new.into_iter().map(|it| it.record).collect(), self.tracer());
             self.pay(QuotaKind::ProducerByteRate, || records.iter().map(bytes_at_most).sum()).await;
             let batch = tracer.is_on().then(|| batch_of(&records, self.clock.now()).ok()).flatten();
-            let mut span = tracer.publish(topic.name.as_str(), PartitionId::new(0), batch.as_ref());
+            let mut span =
+                tracer.publish(topic.name.as_str(), PartitionId::new(0), batch.as_ref().map(ValidBatch::bytes));
             let tells_originals = wants_originals && self.is_at(FeatureLevel::SEVENTEEN);
             let stored = self.store_once(queue, keys.into_iter().zip(records).collect(), false, tells_originals).await;
             stored.inspect_err(|error| span.refused(error))

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use bytes::Bytes;
 use highwater_api_core::error::{ApiError, Result};
 use highwater_proto::v1;
-use highwater_types::batch::{BatchBuilder, Compression};
+use highwater_types::batch::{BatchBuilder, Compression, ValidBatch};
 use highwater_types::{PartitionId, Timestamp, partitioner};
 
 /// The most bytes of a record in a batch beside its key, value and headers: lengths, deltas, attributes.
@@ -22,7 +22,7 @@ pub fn bytes_at_most(record: &v1::Record) -> usize {
 }
 
 /// Encodes records as a batch; records without a timestamp get `now`.
-pub fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
+pub fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<ValidBatch> {
     if records.is_empty() {
         return Err(ApiError::invalid("the request contains no records"));
     }
@@ -33,7 +33,7 @@ pub fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
         let headers: Vec<_> = record.headers.iter().map(|header| (&header.name, header.value.as_ref())).collect();
         builder.append(timestamp, record.key.as_deref(), record.value.as_deref(), &headers)?;
     }
-    Ok(builder.finish()?)
+    Ok(builder.finish_valid()?)
 }
 
 /// Chooses the partition of records that name none. Cheap to clone; clones share state.
@@ -74,7 +74,7 @@ impl PartitionChooser {
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::batch::{ValidBatch, records};
+    use highwater_types::batch::records;
     use highwater_types::limits;
 
     use super::*;
@@ -88,7 +88,7 @@ mod tests {
         let mut first = record(Some("k"), "v");
         first.timestamp_ms = Some(5);
         first.headers = vec![v1::Header { name: "h".to_owned(), value: None }];
-        let bytes = batch_of(&[first, record(None, "")], Timestamp::from_ms(9)).unwrap();
+        let bytes = batch_of(&[first, record(None, "")], Timestamp::from_ms(9)).unwrap().into_bytes();
         let batch = ValidBatch::check(bytes, limits::BATCH_BYTES_MAX).unwrap();
         let got: Vec<_> = records(batch.into_bytes()).unwrap().map(Result::unwrap).collect();
         assert_eq!((got[0].timestamp.as_ms(), got[1].timestamp.as_ms()), (5, 9));

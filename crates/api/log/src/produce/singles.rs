@@ -7,12 +7,12 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_api_core::{ApiError, Budget, Result};
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
+use highwater_types::batch::ValidBatch;
 use highwater_types::{ErrorCode, PartitionId, QuotaKind, Timestamp, TopicName, TopicPartition};
 use tokio::sync::oneshot;
 
@@ -66,13 +66,13 @@ impl LogService {
     }
 
     /// Stores a batch at the leader, wherever that is.
-    async fn produce_singles(self, topic: Arc<Topic>, partition: PartitionId, batch: Bytes) -> Result<AppendAck> {
+    async fn produce_singles(self, topic: Arc<Topic>, partition: PartitionId, batch: ValidBatch) -> Result<AppendAck> {
         // The request has only the name, which a new topic may have taken while the messages waited.
         if self.router.image().topic_by_id(topic.id).is_none() {
             return Err(ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' was deleted", topic.name)));
         }
         let topic = topic.name.to_string();
-        let payload = Some(v1::produce_request::Payload::Batch(batch));
+        let payload = Some(v1::produce_request::Payload::Batch(batch.into_bytes()));
         let request = v1::ProduceRequest { topic, partition: Some(partition.get()), payload, ..Default::default() };
         // Each message holds its own permit.
         let permit = self.budget(Budget::ProduceRequests).acquire(0).await?;

@@ -236,8 +236,7 @@ impl Leader<'_> {
         for (key, record) in records {
             let key =
                 key.first_chunk().copied().ok_or_else(|| ApiError::invalid("the key of a record is too short"))?;
-            let batch = batch_of(std::slice::from_ref(&record.0), now)?;
-            let batch = service.intake().check(batch, self.replica.message_bytes_max(), service.holder()).await?;
+            let batch = batch_of(std::slice::from_ref(&record.0), now)?.within(self.replica.message_bytes_max())?;
             batches.push((
                 IdempotencyKey::brief(key),
                 batch,

@@ -13,6 +13,7 @@ use highwater_api_relay::Proto;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read, Write};
+use highwater_types::batch::ValidBatch;
 use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
 
 use super::calls::{Add, Additions, DeleteEntries, Length, Page, ReadPage, ReadReply, WaitForEntry};
@@ -87,7 +88,7 @@ impl Stream {
         tracer.publish(
             self.topic.as_str(),
             PartitionId::new(0),
-            tracer.is_on().then(batch).and_then(Result::ok).as_ref(),
+            tracer.is_on().then(batch).and_then(Result::ok).as_ref().map(ValidBatch::bytes),
         )
     }
 

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use highwater_api_core::convert::acks_of;
-use highwater_api_log::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
+use highwater_api_log::append::{Acks, AppendOptions, FirstSequence, Offered, PendingAppend};
 use highwater_api_log::local_replica::LocalReplica;
 use highwater_api_log::transactions::{Admission, Producer};
 use highwater_metadata::Access;
@@ -212,7 +212,7 @@ impl Client {
         let first_sequence = terms.first_sequence;
         let transaction = terms.transaction.clone();
         let options = AppendOptions { first_sequence, acks, permit, transaction, room: Default::default() };
-        replica.append(&self.0, batch, options).await.map(PendingBatch)
+        replica.append(&self.0, Offered::Received(batch), options).await.map(PendingBatch)
     }
 }
 

@@ -9,7 +9,8 @@ use super::compression::{self, Compression};
 use super::cursor::{VARLONG_BYTES_MAX, varlong_bytes, write_varlong};
 use super::error::{BatchError, RecordProblem};
 use super::header::{BatchHeader, HEADER_BYTES, ProducerStamp};
-use crate::{LeaderEpoch, Offset, Timestamp, limits};
+use super::valid::ValidBatch;
+use crate::{LeaderEpoch, Offset, Timestamp, limits, protocol_headers};
 
 /// An empty list of headers, with the types that [`BatchBuilder::append`] cannot infer from an empty slice.
 pub const NO_HEADERS: &[(&str, Option<&[u8]>)] = &[];
@@ -24,6 +25,7 @@ pub struct BatchBuilder {
     base_timestamp: Timestamp,
     max_timestamp: Timestamp,
     producer: Option<ProducerStamp>,
+    has_trusted_headers: bool,
 }
 
 impl BatchBuilder {
@@ -81,6 +83,7 @@ impl BatchBuilder {
         put_nullable(&mut self.buffer, value);
         put_varlong(&mut self.buffer, signed(headers.len()));
         for (name, value) in headers {
+            self.has_trusted_headers |= protocol_headers::is_trusted(name.as_ref().as_bytes());
             put_nullable(&mut self.buffer, Some(name.as_ref().as_bytes()));
             put_nullable(&mut self.buffer, value.as_ref().map(AsRef::as_ref));
         }
@@ -132,6 +135,7 @@ impl BatchBuilder {
         self.buffer.clear();
         self.record_count = 0;
         self.producer = None;
+        self.has_trusted_headers = false;
     }
 
     /// Encodes the batch.
@@ -140,6 +144,19 @@ impl BatchBuilder {
     /// When the batch has no records or is larger than [`limits::BATCH_BYTES_MAX`], or the codec fails.
     pub fn finish(mut self) -> Result<Bytes, BatchError> {
         self.take()
+    }
+
+    /// Encodes the batch for a broker that stores it itself. Uncompressed records need no check, because
+    /// [`BatchBuilder::append`] has refused whatever the check would.
+    ///
+    /// # Errors
+    /// See [`BatchBuilder::finish`] and [`ValidBatch::check`].
+    pub fn finish_valid(mut self) -> Result<ValidBatch, BatchError> {
+        let bytes = self.encode()?;
+        if self.compression != Compression::None {
+            return ValidBatch::check(bytes, limits::BATCH_BYTES_MAX);
+        }
+        Ok(ValidBatch { header: BatchHeader::read(&bytes)?, bytes, has_trusted_headers: self.has_trusted_headers })
     }
 
     /// Encodes the batch and empties the builder, which keeps its buffer if possible and can build the next batch.

@@ -96,6 +96,14 @@ impl ValidBatch {
         PackedBatch::check(bytes, bytes_max)?.open()
     }
 
+    /// Returns the batch if it has at most `bytes_max` bytes.
+    ///
+    /// # Errors
+    /// [`BatchError::TooLarge`] if it has more.
+    pub fn within(self, bytes_max: usize) -> Result<Self, BatchError> {
+        check_size(&self.bytes, bytes_max).map(|()| self)
+    }
+
     /// Returns the header.
     #[must_use]
     pub const fn header(&self) -> &BatchHeader {

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use highwater_api_core::forward::is_elsewhere;
 use highwater_api_core::{ApiError, Result};
-use highwater_api_log::append::{AppendOptions, PendingAppend, Room};
+use highwater_api_log::append::{AppendOptions, Offered, PendingAppend, Room};
 use highwater_api_log::appender::{Appender, Fill, Record, Shape};
 use highwater_api_log::local_replica::LocalReplica;
 use highwater_api_queues::FROM_SOURCE;
@@ -248,7 +248,7 @@ impl LogWriter {
     /// Queues the open batch at the partition. An error that ends the host does so before a later batch can overtake this one.
     async fn send(&mut self, options: AppendOptions, links: &Attached) -> Result<()> {
         let Some((batch, publications)) = self.appender.close() else { return Ok(()) };
-        let queued = async { self.replica.append(&self.service, batch?, options).await };
+        let queued = async { self.replica.append(&self.service, Offered::Built(batch?), options).await };
         match queued.await {
             Ok(pending) => self.appender.track(publications, Ok(pending)),
             Err(error) => self.answer(publications, Err(error), links)?,

@@ -168,12 +168,12 @@ impl StreamWriter {
 
     /// Queues the open batch, if there is one.
     async fn submit(&mut self, replica: &LocalReplica, key: Option<&Bytes>) {
-        let Some((bytes, batch)) = self.batches.appender.close() else { return };
+        let Some((built, batch)) = self.batches.appender.close() else { return };
         // No idempotency key of another protocol begins with this byte.
         let key = key.and_then(|key| digest(&SHA256, &[b"\xFE", &key[..]].concat()).as_ref().first_chunk().copied());
         let queued = async {
             let known = self.known.as_ref().ok_or(AppendError::NotLeader { leader: None })?;
-            let checked = self.service.intake().check(bytes?, replica.message_bytes_max(), None).await?;
+            let checked = built?.within(replica.message_bytes_max())?;
             let conditions = Conditions {
                 key: key.map(IdempotencyKey::brief),
                 room: known.room.clone(),

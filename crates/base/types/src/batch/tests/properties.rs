@@ -55,6 +55,28 @@ proptest! {
     }
 
     #[test]
+    fn a_built_batch_is_what_the_check_would_make_of_it(
+        mut model in model(),
+        name in select(&["plain", crate::protocol_headers::SQS_SENDER][..]),
+        compression in select(&Compression::ALL[..]),
+    ) {
+        model[0].3.push((name.to_uppercase(), None));
+        let mut builder = BatchBuilder::new(compression);
+        for (ms, key, value, headers) in &model {
+            builder.append(Timestamp::from_ms(*ms), key.as_deref(), value.as_deref(), headers).unwrap();
+        }
+        let built = builder.finish_valid().unwrap();
+        let checked = check(built.bytes().clone()).unwrap();
+        prop_assert_eq!(built.header(), checked.header());
+        prop_assert_eq!(built.bytes(), checked.bytes());
+        prop_assert_eq!(built.has_trusted_headers(), checked.has_trusted_headers());
+        prop_assert_eq!(built.has_trusted_headers(), name != "plain");
+        let bytes = built.bytes().len();
+        prop_assert_eq!(built.clone().within(bytes - 1).err(), ValidBatch::check(built.bytes().clone(), bytes - 1).err());
+        prop_assert!(built.within(bytes).is_ok());
+    }
+
+    #[test]
     fn damage_never_panics(
         model in model(),
         compression in select(&Compression::ALL[..]),
