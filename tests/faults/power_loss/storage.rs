@@ -7,9 +7,11 @@ use highwater_storage::disk::os::OsDisk;
 use highwater_storage::sealed_file::{self, FileKind};
 use highwater_storage::testing::{NOW, batch, data_dir, entry};
 use highwater_storage::{
-    DataDir, DataDirOptions, DeferredSync, EntryKind, JournalOptions, Log, LogKey, LogOptions, RetentionPolicy,
+    DataDir, DataDirOptions, DeferredSync, EntryKind, JournalOptions, Log, LogKey, LogOptions, PoolOptions,
+    RetentionPolicy,
 };
 use highwater_tests::cached_disk::CachedDisk;
+use highwater_tests::skip;
 use highwater_types::{LogIndex, Offset};
 
 use super::{cuts, set_up};
@@ -31,19 +33,25 @@ enum Path {
     Lane,
     LargeRounds,
     RecycledSegments,
+    /// Direct writes from the pool, each of which writes the last block of the previous one again. Every tenth step
+    /// takes the page cache.
+    Direct,
+    DirectRecycled,
     Votes,
     SharedCheckpoints,
     /// Records that are acknowledged before their sync, below a durable mark.
     Marks,
 }
 
-const PATHS: [Path; 9] = [
+const PATHS: [Path; 11] = [
     Path::OneLog,
     Path::Journal,
     Path::WriteBack,
     Path::Lane,
     Path::LargeRounds,
     Path::RecycledSegments,
+    Path::Direct,
+    Path::DirectRecycled,
     Path::Votes,
     Path::SharedCheckpoints,
     Path::Marks,
@@ -58,7 +66,9 @@ struct Store {
 
 impl Store {
     fn open(disk: &CachedDisk, path: Path) -> Self {
-        let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
+        let pool = PoolOptions::forced(2 << 20, LARGE as u64);
+        let pool = Some(pool).filter(|_| matches!(path, Path::Direct | Path::DirectRecycled));
+        let options = DataDirOptions { starts_flusher: false, pool, ..DataDirOptions::default() };
         let data = data_dir(Arc::new(OsDisk::new()), &disk.path().join("store"), options).expect("it opens");
         data.enable_journal(JournalOptions { nonce: 7, file_bytes_max: 4 << 20 }).expect("a journal");
         let deferred = DeferredSync { records_max: u64::MAX, delay_max: std::time::Duration::MAX };
@@ -78,6 +88,7 @@ impl Store {
         let bytes = match self.path {
             Path::WriteBack if number.is_multiple_of(10) => LARGE,
             Path::WriteBack => LARGE / 2,
+            Path::Direct | Path::DirectRecycled if number % 10 != 9 => LARGE,
             _ if is_large => LARGE,
             _ => SMALL,
         };
@@ -87,7 +98,7 @@ impl Store {
     /// Does the work between two steps, which may flush the device.
     fn maintain(&self) {
         let policy = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
-        for log in self.logs.iter().filter(|_| self.path == Path::RecycledSegments) {
+        for log in self.logs.iter().filter(|_| matches!(self.path, Path::RecycledSegments | Path::DirectRecycled)) {
             log.maintain(NOW).expect("maintenance");
             if let Some(boundary) = log.retention_boundary(&policy, NOW, Offset::MAX) {
                 log.purge_through(boundary.id).expect("a purge");
@@ -142,6 +153,7 @@ impl Store {
             Path::Journal => counts.journal_syncs,
             Path::WriteBack => counts.paced_writes,
             Path::Lane => counts.lane_passes.min(counts.paced_writes),
+            Path::Direct | Path::DirectRecycled => counts.direct_bytes,
             Path::Votes => counts.rounds,
             _ => counts.filesystem_syncs,
         };
@@ -186,6 +198,12 @@ fn lost_in_a_cut(disk: &CachedDisk, path: Path, steps: u64) -> u64 {
 fn no_path_loses_anything(filesystem: &str) {
     let Some((disk, mut dice)) = set_up(filesystem) else { return };
     for path in (0..cuts()).flat_map(|_| PATHS) {
+        if matches!(path, Path::Direct | Path::DirectRecycled)
+            && let Some(obstacle) = OsDisk::new().obstacle_to_direct_writes(&disk.path())
+        {
+            skip("direct writes", obstacle);
+            continue;
+        }
         let steps = dice.between(if path == Path::SharedCheckpoints { 5..=30 } else { 100..=250 });
         assert_eq!(lost_in_a_cut(&disk, path, steps), 0, "{path:?}, up to {steps} steps");
     }

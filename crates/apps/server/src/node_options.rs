@@ -10,8 +10,9 @@ use highwater_broker::node::{ClusterOptions, NodeNetwork, NodeOptions};
 use highwater_broker::peer::grpc::PeerListener;
 use highwater_metadata::Policy;
 use highwater_runtime::clock::Clock;
+use highwater_storage::PoolOptions;
 
-use crate::config::{ClusterConfig, Config, NamedListener};
+use crate::config::{ClusterConfig, Config, DirectWrites, NamedListener};
 use crate::listener::BoundAddresses;
 
 /// `bound` has the addresses for clients, by protocol.
@@ -60,6 +61,7 @@ pub(crate) fn node_options(
         },
         free_bytes_min: config.data.free_bytes_min,
         sync_filesystem: config.data.sync_filesystem,
+        pool: pool_options(config),
         scrub: config.data.scrub,
         open_segments_max: config.limits.open_segments,
         open_replicas_max: config.limits.open_replicas,
@@ -67,5 +69,14 @@ pub(crate) fn node_options(
         shutdown_grace: config.node.shutdown_grace,
         clock: Clock::system(),
         ..defaults
+    }
+}
+
+fn pool_options(config: &Config) -> Option<PoolOptions> {
+    let for_followers = PoolOptions::with_about(config.limits.memory_bytes / 16);
+    match config.data.direct_writes {
+        DirectWrites::Followers => Some(for_followers),
+        DirectWrites::All => Some(PoolOptions { includes_leaders: true, ..for_followers }),
+        DirectWrites::Never => None,
     }
 }

@@ -44,6 +44,7 @@ use crate::identity::{Identity, SetIdentityError};
 use crate::locks::lock;
 use crate::log::LogWatch;
 use crate::log_key::LogKey;
+use crate::pool::{Pool, PoolOptions};
 use crate::reserve::{NEW_LOG_FREE_BYTES_MIN, Reserve};
 use crate::sealed_file::{self, FileKind};
 use crate::starts::{STARTS, StartFile};
@@ -95,6 +96,8 @@ pub struct DataDirOptions {
     pub starts_flusher: bool,
     /// The most segments that all logs together keep open for appends. Further files are open for a moment.
     pub open_segments_max: usize,
+    /// The pool from which streams are written with direct I/O, where that is faster. `None` for the page cache alone.
+    pub pool: Option<PoolOptions>,
 }
 
 impl Default for DataDirOptions {
@@ -104,6 +107,7 @@ impl Default for DataDirOptions {
             sync_filesystem: SyncFilesystem::Auto,
             starts_flusher: true,
             open_segments_max: usize::MAX,
+            pool: None,
         }
     }
 }
@@ -175,6 +179,7 @@ impl DataDir {
         let mut flusher = Flusher::new(Arc::clone(&disk), path, sync_filesystem, Arc::default());
         flusher.held = Some(held);
         flusher.limit_open_files(options.open_segments_max);
+        flusher.pool = options.pool.and_then(|pool| Pool::where_faster(&disk, &path.join(LOGS), pool));
         flusher.reserve = Arc::new(Reserve::new(Arc::clone(&disk), path.join(RESERVE)));
         let flusher = Arc::new(flusher);
         let votes = VoteFile::open(Arc::clone(&disk), &path.join(VOTES), Arc::clone(&flusher))?;

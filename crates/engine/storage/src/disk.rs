@@ -14,6 +14,8 @@
 mod bus_error;
 pub mod conformance;
 #[cfg(target_os = "linux")]
+mod direct;
+#[cfg(target_os = "linux")]
 mod linux;
 mod map;
 pub mod os;
@@ -25,7 +27,9 @@ mod tests;
 
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
 use std::ops::Range;
+use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
@@ -114,6 +118,25 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// # Errors
     /// Final, as for every sync.
     fn sync_filesystem(&self, dir: &Path) -> io::Result<()>;
+
+    /// Returns why direct writes would be slower than those through the page cache, or `None` if they are faster.
+    fn obstacle_to_direct_writes(&self, _dir: &Path) -> Option<String> {
+        None
+    }
+
+    /// Prepares new memory for direct writes.
+    fn prepare_for_direct_writes(&self, _memory: &mut [MaybeUninit<u8>]) {}
+
+    /// Sends the writes to the device together, past the page cache where possible, and waits for them. Keeps at most
+    /// `queued_bytes_max` in the queue of the device, or else a single write. Like any write, they need a sync.
+    ///
+    /// The writes must not overlap, and nobody else may write to their files meanwhile.
+    ///
+    /// # Errors
+    /// After an error, any part of any write may have been written.
+    fn write_direct(&self, writes: &[DirectWrite], _queued_bytes_max: u64) -> Result<(), FailedWrite> {
+        write_through_page_cache(writes)
+    }
 
     /// Returns whether two existing folders are known to be on one filesystem.
     fn is_one_filesystem(&self, _dirs: [&Path; 2]) -> bool {
@@ -226,8 +249,57 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns the descriptor, set to direct I/O until the next read or write through this handle. `None` if the file
+    /// has no direct I/O.
+    fn direct_descriptor(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+
+    /// Returns whether the file has bytes in memory that the flusher has to write before a sync.
+    fn has_queued_writes(&self) -> bool {
+        false
+    }
+
     /// Gives back the space of bytes that are no longer needed. The length stays. Best effort.
     fn discard(&self, _range: Range<u64>) {}
+}
+
+/// A write of whole blocks to allocated space.
+#[derive(Clone, Debug)]
+pub struct DirectWrite {
+    pub file: Arc<dyn DiskFile>,
+    /// A multiple of the block size, as are the address and the length of each part.
+    pub position: u64,
+    pub parts: Vec<Bytes>,
+}
+
+/// The first write of a list that has failed.
+#[derive(Debug)]
+pub struct FailedWrite {
+    /// Its place in the list.
+    pub nth: usize,
+    pub error: io::Error,
+}
+
+impl DirectWrite {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.parts.iter().map(|part| part.len() as u64).sum()
+    }
+
+    fn slices(&self) -> Vec<IoSlice<'_>> {
+        self.parts.iter().map(|part| IoSlice::new(part)).collect()
+    }
+
+    pub(crate) fn through_page_cache(&self) -> io::Result<()> {
+        self.file.write_at(self.position, &mut self.slices())
+    }
+}
+
+fn write_through_page_cache(writes: &[DirectWrite]) -> Result<(), FailedWrite> {
+    for (nth, write) in writes.iter().enumerate() {
+        write.through_page_cache().map_err(|error| FailedWrite { nth, error })?;
+    }
+    Ok(())
 }
 
 pub(crate) static ZEROS: [u8; 256 * 1024] = [0; 256 * 1024];

@@ -5,7 +5,7 @@
 //! writers:
 //!
 //! ```text
-//!   take votes ─► take logs ─► journal, sync files ─► logs' manifests ─► votes ─► release logs ─► release votes
+//!   take votes ─► take logs ─► journal, pool, sync files ─► logs' manifests ─► votes ─► release logs ─► release votes
 //! ```
 //!
 //! Rounds run back to back while there is work. Writes that arrive during a round form the batch of the next one, so
@@ -40,6 +40,7 @@ use crate::files;
 use crate::locks::lock;
 use crate::log::GroupMeters;
 use crate::poison::{Poison, PoisonHook, Poisoned};
+use crate::pool::Pool;
 use crate::reserve::Reserve;
 
 mod copy_limit;
@@ -63,7 +64,8 @@ use journal::Journal;
 pub use journal::{JournalOptions, PendingCopy};
 use lane::Lane;
 pub(crate) use lane::WriteSize;
-pub(crate) use open_files::{OpenFiles, SegmentFile};
+use open_files::QueuedFiles;
+pub(crate) use open_files::{OpenFiles, PooledAppend, SegmentFile};
 use shared_sync::SharedSync;
 use syncs::FilesystemSyncs;
 
@@ -153,6 +155,8 @@ pub struct FlushCounts {
     pub lane_passes: u64,
     /// Pieces that were written back ahead of a sync, one after the other.
     pub paced_writes: u64,
+    /// Bytes that were written from the pool, with direct I/O.
+    pub direct_bytes: u64,
 }
 
 /// Flusher of one data directory. Dropping it runs a last round and stops its threads.
@@ -168,6 +172,8 @@ pub struct Flusher {
     pub(crate) allowance: Allowance,
     pub(crate) group_meters: GroupMeters,
     pub(crate) copy_limit: CopyLimit,
+    /// `None` if all appends take the page cache.
+    pub(crate) pool: Option<Pool>,
     /// The descriptors of the logs' segments. Kept here because only a sync allows one to be closed.
     pub(crate) open_files: Arc<OpenFiles>,
 }
@@ -191,6 +197,7 @@ impl Flusher {
             opening: SharedSync::default(),
             journal: Journal::default(),
             lane: Lane::default(),
+            queued_files: QueuedFiles::default(),
             counts: Mutex::default(),
             full_writes: AtomicU64::new(0),
         };
@@ -204,6 +211,7 @@ impl Flusher {
             allowance: Allowance::default(),
             group_meters: GroupMeters::default(),
             copy_limit: CopyLimit::default(),
+            pool: None,
             open_files,
         }
     }
@@ -344,6 +352,16 @@ impl Flusher {
         self.shared.poison.on_poison(hook);
     }
 
+    /// Gives the memory of the pool back if no log has used it since the previous calls. Call it regularly.
+    pub fn maintain_pool(&self) {
+        self.pool.iter().for_each(Pool::review);
+    }
+
+    /// Returns the memory that the pool holds.
+    pub fn pool_bytes(&self) -> usize {
+        self.pool.as_ref().map_or(0, Pool::bytes)
+    }
+
     /// Returns the counters since the start.
     pub fn counts(&self) -> FlushCounts {
         *lock(&self.shared.counts)
@@ -385,6 +403,7 @@ struct Shared {
     opening: SharedSync,
     journal: Journal,
     lane: Lane,
+    queued_files: QueuedFiles,
     counts: Mutex<FlushCounts>,
     /// Writes that found the disk full, and changed nothing.
     full_writes: AtomicU64,

@@ -26,6 +26,7 @@ mod maps;
 #[doc(hidden)]
 pub mod planted;
 mod poison;
+mod pool;
 mod reserve;
 pub mod sealed_file;
 mod spare;
@@ -55,5 +56,6 @@ pub use log::{
 };
 pub use log_key::{LogKey, NotALogKey};
 pub use poison::{Poison, PoisonHook, Poisoned};
+pub use pool::PoolOptions;
 pub use starts::{StartFile, StartMark, Starts};
 pub use votes::{VOTE_BYTES_MAX, VoteFile};

@@ -46,6 +46,7 @@ mod release;
 mod retention;
 mod rewrite;
 mod roll;
+mod route;
 pub(crate) mod scan;
 mod segment;
 mod segment_header;
@@ -59,6 +60,7 @@ mod zero_ahead;
 mod tests;
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 
 use highwater_types::{EntryId, Offset, Timestamp};
@@ -126,6 +128,8 @@ struct Inner {
     checkpointing: Mutex<()>,
     /// The last measurement of its folder. No other lock is taken while this one is held.
     measurement: Mutex<Option<disk_use::Measurement>>,
+    /// Set by a read of entries that have left the pool, and cleared by the next append.
+    has_missed_pool: AtomicBool,
     me: Weak<Inner>,
 }
 

@@ -24,6 +24,10 @@ pub enum Bug {
     LaneNotSynced,
     /// A segment that was written back counts as synced.
     WriteBackTakenForSync,
+    /// The first direct write to a segment replaces the earlier bytes of its first block by zeros.
+    LastBlockForgotten,
+    /// A sync does not wait for the appends that are queued in the pool.
+    PoolNotWritten,
 }
 
 #[cfg(any(test, debug_assertions))]

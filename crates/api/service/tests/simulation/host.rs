@@ -15,9 +15,9 @@ use highwater_broker::transactions::Transactions;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::run_turn;
 use highwater_service::{Client, Guest};
-use highwater_storage::ClockJump;
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
+use highwater_storage::{ClockJump, PoolOptions};
 use highwater_tests::Dice;
 use highwater_types::{PartitionId, Timestamp, TopicName, TopicPartition};
 use tokio::runtime::{Builder, Handle, RngSeed, Runtime};
@@ -241,6 +241,10 @@ impl Host {
         options.free_bytes_min = Some(FREE_BYTES_MIN);
         options.shutdown_grace = Duration::from_secs(3);
         options.maintenance_pause = Duration::from_millis(500);
+        // The workloads are too light to take the pool by themselves.
+        if self.dice.roll().is_multiple_of(2) {
+            options.pool = Some(PoolOptions::forced(32 << 10, 150));
+        }
         configure(&mut options);
         let seen = Arc::new(Seen::default());
         let (stop, stopping) = oneshot::channel();

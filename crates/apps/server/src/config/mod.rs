@@ -41,7 +41,7 @@ use highwater_storage::SyncFilesystem;
 use highwater_types::NodeId;
 pub use layer::{Flag, Sources};
 pub use rabbitmq::Password;
-pub use raw::{ConfigOption, LogFormat, OPTIONS};
+pub use raw::{ConfigOption, DirectWrites, LogFormat, OPTIONS};
 pub use sample::sample;
 pub use units::{ByteSize, Period, UnitError};
 
@@ -92,6 +92,8 @@ pub struct DataConfig {
     pub free_bytes_min: Option<u64>,
     /// The permission to sync the filesystem as a whole.
     pub sync_filesystem: SyncFilesystem,
+    /// The replicas that write streams with direct I/O.
+    pub direct_writes: DirectWrites,
     /// The pace of the background check.
     pub scrub: highwater_broker::scrub::ScrubOptions,
 }

@@ -78,6 +78,18 @@ pub enum LogFormat {
     Json,
 }
 
+/// The replicas that write streams with direct I/O.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase", expecting = "\"followers\", \"all\" or \"never\"")]
+pub enum DirectWrites {
+    /// Those that do not lead their partition.
+    Followers,
+    /// Leaders too.
+    All,
+    /// None of them.
+    Never,
+}
+
 /// The permission to sync the filesystem of the data directory as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase", expecting = "\"auto\" or \"never\"")]
@@ -101,6 +113,10 @@ options! {
         /// file: choose it if other programs use the same filesystem, because a failed write by one of them would stop
         /// this node.
         sync_filesystem: SyncFilesystem = "\"auto\"";
+        /// Which replicas write large streams with direct I/O instead of through the page cache: "followers", "all" or
+        /// "never". Direct I/O takes less CPU time, but the first replay of such records reads them from the disk. It
+        /// needs ext4 or XFS on Linux 5.17 or later and transparent huge pages, and takes up to 64MiB of memory.
+        direct_writes: DirectWrites = "\"followers\"";
         /// The rate at which the background check reads closed segments from the disk to find damage, from 64KiB to 1TiB.
         /// 0 turns the check off; damage that readers find is still repaired.
         scrub_bytes_per_second: ByteSize = "\"8MiB\"";

@@ -92,7 +92,7 @@ impl Check {
         let intervals = Duration::from_millis(100)..=Duration::from_hours(365 * 24);
         let interval = self.period("data.scrub_interval", raw.scrub_interval, intervals)?;
         let scrub = highwater_broker::scrub::ScrubOptions { bytes_per_second, interval };
-        Ok(DataConfig { dir: raw.dir, free_bytes_min: free, sync_filesystem, scrub })
+        Ok(DataConfig { dir: raw.dir, free_bytes_min: free, sync_filesystem, direct_writes: raw.direct_writes, scrub })
     }
 
     fn node(&self, raw: &raw::Node, listen: SocketAddr) -> Result<NodeConfig, ConfigError> {

@@ -104,9 +104,12 @@ fn a_refusal_names_key_value_source_and_what_is_allowed() {
 
 #[test]
 fn a_choice_of_the_wrong_type_is_quoted_with_the_values_that_it_can_have() {
-    for (key, choice) in
-        [("logging.format", "json"), ("data.sync_filesystem", "never"), ("auth.proxy_headers", "forwarded")]
-    {
+    for (key, choice) in [
+        ("logging.format", "json"),
+        ("data.sync_filesystem", "never"),
+        ("data.direct_writes", "followers"),
+        ("auth.proxy_headers", "forwarded"),
+    ] {
         for (value, expected) in [("7", choice), ("{}", "invalid type")] {
             let text = message(from_file(&format!("{key} = {value}")));
             assert!(text.starts_with(&format!("{key} = {value} from file")) && text.contains(expected), "{text}");

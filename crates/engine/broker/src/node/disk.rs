@@ -11,12 +11,16 @@ use crate::{raft, recover, runtime};
 
 /// Opens the data directory, and lists its logs before anything is changed.
 pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Vec<LogKey>), StartError> {
-    let (disk, path, sync_filesystem) = (Arc::clone(&options.disk), options.data_dir.clone(), options.sync_filesystem);
-    let open_segments_max = options.open_segments_max;
+    let disk = Arc::clone(&options.disk);
+    let path = options.data_dir.clone();
+    let options = DataDirOptions {
+        may_create: true,
+        starts_flusher: !runtime::is_simulated(),
+        sync_filesystem: options.sync_filesystem,
+        open_segments_max: options.open_segments_max,
+        pool: options.pool,
+    };
     on_disk(move || {
-        let starts_flusher = !runtime::is_simulated();
-        let options =
-            DataDirOptions { starts_flusher, sync_filesystem, open_segments_max, ..DataDirOptions::default() };
         let data = DataDir::open(disk, &path, options)?;
         if data.is_restoring()? {
             return Err(StartError::UnfinishedRestore(path));

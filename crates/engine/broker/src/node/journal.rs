@@ -1,4 +1,5 @@
-//! Switches on the journal of the data directory and its detection of power losses, and maintains the journal.
+//! Switches on the journal of the data directory and its detection of power losses, and maintains the journal and the
+//! pool.
 //!
 //! Earlier releases refuse a directory with a journal, and do not answer the questions of a replica after a power loss. So
 //! both wait for the feature level that rules out such nodes.
@@ -28,7 +29,11 @@ pub(super) async fn run(
     loop {
         tokio::time::sleep(pause).await;
         let flusher = Arc::clone(data.flusher());
-        let _poison_ends_the_node = blocking(move || flusher.maintain_journal()).await;
+        let maintain = move || {
+            flusher.maintain_pool();
+            flusher.maintain_journal()
+        };
+        let _poison_ends_the_node = blocking(maintain).await;
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_metadata::Policy;
-use highwater_storage::SyncFilesystem;
 use highwater_storage::disk::{Disk, os::OsDisk};
+use highwater_storage::{PoolOptions, SyncFilesystem};
 
 use super::formation::ClusterOptions;
 use super::network::NodeNetwork;
@@ -30,6 +30,8 @@ pub struct NodeOptions {
     pub free_bytes_min: Option<u64>,
     /// The choice whether the filesystem of the data directory may be synced as a whole.
     pub sync_filesystem: SyncFilesystem,
+    /// The memory from which streams are written with direct I/O. `None` for the page cache alone.
+    pub pool: Option<PoolOptions>,
     /// The most segments that all logs together keep open for appends.
     pub open_segments_max: usize,
     /// The number of open partitions above which the logs of unused ones are closed.
@@ -63,6 +65,7 @@ impl NodeOptions {
             policy: Policy::default(),
             free_bytes_min: None,
             sync_filesystem: SyncFilesystem::Auto,
+            pool: Some(PoolOptions::with_about(64 << 20)),
             open_segments_max: usize::MAX,
             open_replicas_max: usize::MAX,
             catch_up_bytes_per_second: 256 << 20,

@@ -15,6 +15,7 @@ use crate::testing::{NOW, claim_version, edit_file, entry, identity, with_every_
 
 const DIR: &str = "/data/highwater";
 const BY_HAND: DataDirOptions = DataDirOptions {
+    pool: None,
     may_create: true,
     sync_filesystem: SyncFilesystem::Auto,
     starts_flusher: false,

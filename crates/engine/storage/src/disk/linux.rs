@@ -9,7 +9,8 @@ use std::path::Path;
 
 use rustix::fs::{FallocateFlags, IFlags};
 
-use super::sync_filesystem::{EXT4, XFS};
+use super::BLOCK_BYTES;
+use super::sync_filesystem::{self, EXT4, XFS};
 
 const BTRFS: i128 = 0x9123_683E;
 /// More than another program writes between a reservation and its append.
@@ -25,6 +26,22 @@ pub(super) fn page_cache_id(dir: &Path) -> io::Result<String> {
 
 pub(super) fn overwrites_in_place(file: &File) -> io::Result<bool> {
     Ok([EXT4, XFS].contains(&i128::from(rustix::fs::fstatfs(file)?.f_type)) && file.metadata()?.nlink() == 1)
+}
+
+/// Checks that direct writes are tested with this system, and faster on it (`docs/adr/017`).
+pub(super) fn check_direct_writes(dir: &Path) -> io::Result<()> {
+    let refuse = |reason: &str| Err(io::Error::other(reason));
+    if !sync_filesystem::is_sound(&File::open(dir)?)? {
+        return refuse("they need ext4 or XFS on Linux 5.17 or later");
+    }
+    if super::direct::page_bytes() != BLOCK_BYTES {
+        return refuse("they need memory pages of 4 KiB");
+    }
+    let huge_pages = fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled");
+    if !huge_pages.is_ok_and(|modes| !modes.contains("[never]")) {
+        return refuse("they need transparent huge pages");
+    }
+    Ok(())
 }
 
 /// Has Btrfs write an empty file in place from now on, like `chattr +C`. Otherwise only the first write to an allocated block

@@ -1,5 +1,5 @@
-//! Read-only memory maps of files, and the two calls of the C library that rustix lacks. The only file of the product with
-//! `unsafe` code.
+//! Read-only memory maps of files, and the two calls of the C library that rustix lacks. Only this file and
+//! `direct.rs` have `unsafe` code.
 //!
 //! Owns: creating a map, and owned slices that keep it alive. Never: writes through a map, makes a file shorter, or
 //! reads pages ahead of demand.

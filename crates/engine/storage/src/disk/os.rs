@@ -2,7 +2,7 @@
 //!
 //! Owns: implementing the guarantees of [`Disk`] with Linux system calls. Never: retries a failed call (except after
 //! EINTR), or decides what an error means. Its only state is an open folder per filesystem (see `OsDisk::filesystems`),
-//! the count of mapped pages that were touched, and a buffer.
+//! the count of mapped pages that were touched, a buffer, and the kernel's queue for direct writes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // files are touched here and nowhere else
 
 use std::collections::HashMap;
@@ -11,14 +11,15 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
 use rustix::io::Errno;
 
 use super::residency::Residency;
 use super::{BLOCK_BYTES, DirEntry, Disk, DiskFile, DiskLock, DiskSpace, FileView, map, sync_filesystem, write_zeros};
 use crate::files::if_exists;
+use crate::locks::lock;
 use crate::spare::Spare;
 
 /// Maximum number of slices in one vectored write on Linux.
@@ -39,6 +40,9 @@ pub struct OsDisk {
     /// seen.
     filesystems: Mutex<HashMap<PathBuf, Arc<File>>>,
     residency: Arc<Residency>,
+    /// Created for the first direct write, because a process that has one takes longer to exit.
+    #[cfg(target_os = "linux")]
+    direct_queue: Mutex<Option<super::direct::Queue>>,
 }
 
 impl OsDisk {
@@ -63,7 +67,7 @@ impl OsDisk {
     }
 
     fn wrap(&self, file: File) -> Arc<dyn DiskFile> {
-        Arc::new(OsFile { is_direct: false, file, residency: Arc::clone(&self.residency) })
+        Arc::new(OsFile::new(file, Arc::clone(&self.residency)))
     }
 }
 
@@ -132,8 +136,8 @@ impl Disk for OsDisk {
     #[cfg(target_os = "linux")]
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let (file, residency) = (File::open(path)?, Arc::clone(&self.residency));
-        let is_direct = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT).is_ok();
-        let file = OsFile { is_direct, file, residency };
+        let is_direct = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok();
+        let file = OsFile { is_direct, ..OsFile::new(file, residency) };
         // Some filesystems accept the flag and refuse the reads, or need larger blocks.
         match file.read_at(0, &mut [0]) {
             Err(error) if error.kind() == ErrorKind::InvalidInput => self.open_read_only(path),
@@ -160,6 +164,34 @@ impl Disk for OsDisk {
     fn sync_filesystem(&self, dir: &Path) -> io::Result<()> {
         let folder = self.filesystem(dir)?;
         sync_filesystem::of(&folder)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn obstacle_to_direct_writes(&self, dir: &Path) -> Option<String> {
+        super::linux::check_direct_writes(dir).err().map(|error| error.to_string())
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn obstacle_to_direct_writes(&self, _dir: &Path) -> Option<String> {
+        Some("they need Linux".to_owned())
+    }
+
+    #[cfg(target_os = "linux")]
+    fn prepare_for_direct_writes(&self, memory: &mut [std::mem::MaybeUninit<u8>]) {
+        super::direct::advise_huge_pages(memory);
+    }
+
+    #[cfg(target_os = "linux")]
+    fn write_direct(&self, writes: &[super::DirectWrite], queued_bytes_max: u64) -> Result<(), super::FailedWrite> {
+        let mut queue = lock(&self.direct_queue);
+        if queue.is_none() {
+            // A sandbox may forbid the call, and all processes of the machine share a limit.
+            *queue = super::direct::Queue::new().ok();
+        }
+        match &mut *queue {
+            Some(queue) => queue.write(writes, queued_bytes_max),
+            None => super::write_through_page_cache(writes),
+        }
     }
 
     fn is_one_filesystem(&self, dirs: [&Path; 2]) -> bool {
@@ -211,11 +243,27 @@ fn parent_of(path: &Path) -> Option<&Path> {
 struct OsFile {
     /// Set if the file was opened with `O_DIRECT`.
     is_direct: bool,
+    /// Set while `O_DIRECT` is on for direct writes. A second descriptor would halve the number of logs that can be open.
+    writes_direct: Mutex<bool>,
     file: File,
     residency: Arc<Residency>,
 }
 
 impl OsFile {
+    const fn new(file: File, residency: Arc<Residency>) -> Self {
+        Self { is_direct: false, writes_direct: Mutex::new(false), file, residency }
+    }
+
+    /// Turns direct writes off, and keeps them off until the result is dropped.
+    fn end_direct_writes(&self) -> io::Result<MutexGuard<'_, bool>> {
+        let mut writes_direct = lock(&self.writes_direct);
+        if *writes_direct {
+            rustix::fs::fcntl_setfl(&self.file, OFlags::empty())?;
+            *writes_direct = false;
+        }
+        Ok(writes_direct)
+    }
+
     /// Reads whole blocks into aligned memory, as `O_DIRECT` demands, and copies the part that was asked for.
     fn read_direct(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
         static MEMORY: Spare = Spare::new();
@@ -265,6 +313,7 @@ impl OsFile {
 
 impl DiskFile for OsFile {
     fn write_at(&self, mut position: u64, mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+        let _stay_off = self.end_direct_writes()?;
         // Skip leading empty slices: writing nothing returns 0, which would look like a full disk.
         IoSlice::advance_slices(&mut slices, 0);
         while !slices.is_empty() {
@@ -283,6 +332,7 @@ impl DiskFile for OsFile {
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let _stay_off = self.end_direct_writes()?;
         if self.is_direct { self.read_direct(position, buffer) } else { self.fill(position, buffer, 1) }
     }
 
@@ -327,6 +377,16 @@ impl DiskFile for OsFile {
     #[cfg(target_os = "linux")]
     fn may_refuse_overwrite(&self) -> bool {
         super::linux::is_on_full_btrfs(&self.file).unwrap_or(false)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn direct_descriptor(&self) -> Option<std::os::fd::BorrowedFd<'_>> {
+        let mut writes_direct = lock(&self.writes_direct);
+        if !*writes_direct {
+            rustix::fs::fcntl_setfl(&self.file, OFlags::DIRECT).ok()?;
+            *writes_direct = true;
+        }
+        Some(std::os::fd::AsFd::as_fd(&self.file))
     }
 
     #[cfg(target_os = "linux")]
@@ -397,7 +457,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_write_back_starts_for_a_file_and_reports_errors() {
-        let file = |file| OsFile { is_direct: false, file, residency: Arc::default() };
+        let file = |file| OsFile::new(file, Arc::default());
         file(tempfile::tempfile().unwrap()).start_write_back(0..1).unwrap();
         let error = file(File::open("/dev/null").unwrap()).await_write_back(0..1).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::NotSeekable);
@@ -408,7 +468,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();
-        let file = OsFile { is_direct: false, file, residency: Arc::default() };
+        let file = OsFile::new(file, Arc::default());
         file.write_at(0, &mut [IoSlice::new(b"kept")]).unwrap();
         for end in [600_000, 10] {
             file.allocate_by_writing(end).unwrap();

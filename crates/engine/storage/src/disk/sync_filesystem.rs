@@ -21,13 +21,19 @@ pub(super) const XFS: i128 = 0x5846_5342;
 /// Syncs the filesystem of an open folder.
 #[cfg(target_os = "linux")]
 pub(super) fn of(folder: &File) -> io::Result<()> {
-    let kernel = rustix::system::uname();
-    let kind = i128::from(rustix::fs::fstatfs(folder)?.f_type);
-    if !syncfs_reports_errors(&kernel.release().to_string_lossy()) || !SYNCFS_IS_SOUND_ON.contains(&kind) {
+    if !is_sound(folder)? {
         return Err(ErrorKind::Unsupported.into());
     }
     rustix::io::retry_on_intr(|| rustix::fs::syncfs(folder))?;
     Ok(())
+}
+
+/// Returns whether the kernel and the filesystem of an open folder report every failed write.
+#[cfg(target_os = "linux")]
+pub(super) fn is_sound(folder: &File) -> io::Result<bool> {
+    let kernel = rustix::system::uname();
+    let kind = i128::from(rustix::fs::fstatfs(folder)?.f_type);
+    Ok(syncfs_reports_errors(&kernel.release().to_string_lossy()) && SYNCFS_IS_SOUND_ON.contains(&kind))
 }
 
 /// Returns that the filesystem cannot be synced as a whole.

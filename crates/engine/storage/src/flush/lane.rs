@@ -12,6 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
+use super::write_back::paced_room;
 use super::{DirtyFile, Flushable, PendingCopy, Shared};
 use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
@@ -63,6 +64,14 @@ impl Shared {
         match self.lane.paced_rounds.load(Ordering::Relaxed) {
             0 => self.start_write_back(files),
             _ => self.pace_write_back(files, QUEUED_BYTES_MIN),
+        }
+    }
+
+    /// Returns how many of these bytes may be in the disk's queue at a time.
+    pub(super) fn room_in_disk_queue(&self, bytes: u64) -> u64 {
+        match self.lane.paced_rounds.load(Ordering::Relaxed) {
+            0 => u64::MAX,
+            _ => paced_room(bytes, QUEUED_BYTES_MIN),
         }
     }
 

@@ -21,6 +21,12 @@ use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
 
+mod pooled;
+
+use pooled::Pooled;
+pub(crate) use pooled::PooledAppend;
+pub(super) use pooled::QueuedFiles;
+
 /// This fraction of the descriptors is closed at once, so that the whole list is rarely sorted.
 const CLOSED_ONE_IN: usize = 8;
 
@@ -63,11 +69,13 @@ struct State {
     /// The number of the last use, and its value at the last call of [`SegmentFile::close_if_unused`].
     used: u64,
     used_before: u64,
+    /// Set while appends go to the pool.
+    pooled: Option<Box<Pooled>>,
 }
 
 impl State {
-    const fn is_dirty(&self) -> bool {
-        self.synced < self.writes || self.journaled.is_some()
+    fn is_dirty(&self) -> bool {
+        self.synced < self.writes || self.journaled.is_some() || self.has_queued_writes()
     }
 
     /// Returns the range of the bytes that no write-back has reached, given the number of the next sync of the filesystem.
@@ -207,6 +215,7 @@ impl SegmentFile {
     pub(crate) fn write_at(&self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         // The lock is held during the write, so that no sync that began before its end is taken to cover it.
         let (mut state, descriptor) = self.lock_open()?;
+        assert!(state.pooled.is_none(), "a write through the page cache must not overtake direct ones");
         let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
         state.note_write(position..end, self.files.flusher.filesystem.next());
         descriptor.write_at(position, slices)
@@ -296,6 +305,10 @@ impl DiskFile for SegmentFile {
         }
         self.note_synced_through(writes);
         Ok(())
+    }
+
+    fn has_queued_writes(&self) -> bool {
+        lock(&self.state).has_queued_writes()
     }
 
     fn unwritten(&self) -> Range<u64> {

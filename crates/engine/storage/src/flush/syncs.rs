@@ -90,10 +90,23 @@ impl Shared {
 
     /// Makes files durable in the faster way.
     pub(super) fn sync(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
-        if dirty.len() > DIRTY_FILES_MAX && self.sync_filesystem()? { Ok(()) } else { self.sync_files(dirty) }
+        if dirty.len() > DIRTY_FILES_MAX {
+            self.write_queued_of(dirty)?;
+            if self.sync_filesystem()? {
+                return Ok(());
+            }
+        }
+        self.sync_files(dirty)
+    }
+
+    /// Writes what the files have in the pool. Does not wait for the writes of other files if they have nothing there.
+    fn write_queued_of(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
+        let has_queued = dirty.iter().any(|dirty| dirty.file.has_queued_writes());
+        if has_queued && !is_planted(Bug::PoolNotWritten) { self.write_queued() } else { Ok(()) }
     }
 
     pub(super) fn sync_files(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
+        self.write_queued_of(dirty)?;
         self.sync_alone(|| self.sync_each(dirty))
     }
 

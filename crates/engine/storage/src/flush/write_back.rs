@@ -20,6 +20,11 @@ pub(super) fn unwritten_bytes(dirty: &DirtyFile) -> u64 {
     range.end - range.start
 }
 
+/// Returns how many of these bytes a paced write keeps in the disk's queue.
+pub(super) fn paced_room(bytes: u64, queued_bytes_min: u64) -> u64 {
+    queued_bytes_min.max(bytes / QUEUED_ONE_IN)
+}
+
 /// Returns what a write costs the disk, in bytes.
 fn cost(piece: &Range<u64>) -> u64 {
     (piece.end - piece.start).max(SMALL_WRITE_BYTES_MAX)
@@ -35,7 +40,7 @@ impl Shared {
     /// Writes the pending bytes of the files, and keeps only a part of them in the disk's queue, but no less than
     /// `queued_bytes_min`. Blocks. A failure poisons the data directory.
     pub(super) fn pace_write_back(&self, files: &[DirtyFile], queued_bytes_min: u64) -> Result<(), Poisoned> {
-        let room = queued_bytes_min.max(files.iter().map(unwritten_bytes).sum::<u64>() / QUEUED_ONE_IN);
+        let room = paced_room(files.iter().map(unwritten_bytes).sum(), queued_bytes_min);
         let (mut queued, mut queued_bytes) = (VecDeque::new(), 0);
         for dirty in files {
             let mut rest = dirty.file.unwritten();

@@ -14,6 +14,7 @@ use super::error::AppendError;
 use super::index::Point;
 use super::manifest::SegmentEnd;
 use super::options::APPEND_BYTES_MAX;
+use super::route::Encoded;
 use super::segment::write;
 use super::segment_header::MEMBERSHIP_BYTES_MAX;
 use super::writer::{Active, Planned, Writer};
@@ -149,24 +150,25 @@ impl Inner {
     /// Writes the planned entries with one call, and makes them visible to readers.
     fn write(&self, writer: &mut Writer, entries: &[NewEntry], bytes: u64, now: Timestamp) -> Result<(), AppendError> {
         let durable_through = writer.durable_through();
+        let wants_pool = self.wants_pool(writer, entries, bytes, now);
         let Some(active) = &mut writer.active else { return Err(AppendError::Closed) };
         encode_heads(&mut writer.plan, &mut writer.heads, entries, active.segment.salt, durable_through);
         let header = active.header.take();
-        let mut slices = slices(header.as_deref(), &writer.plan, &writer.heads, entries);
+        let slices = slices(header.as_deref(), &writer.plan, &writer.heads, entries);
         let header_bytes = header.as_ref().map_or(0, |header| header.len() as u64);
         let start = active.position - header_bytes;
         let options = self.options();
-        // A deferred sync gains nothing from the journal: it is rare, and nobody waits for it.
-        let is_copied = self.flusher.has_journal() && options.deferred_sync.is_none();
+        // A deferred sync gains nothing from the journal: it is rare, and nobody waits for it. And the journal relies on the
+        // page cache to hold what it has a copy of.
+        let is_cached = !wants_pool && !active.space.file.is_pooled();
+        let is_copied = self.flusher.has_journal() && options.deferred_sync.is_none() && is_cached;
         let copy_bytes_max = if is_copied { self.flusher.copy_limit.bytes_max(writer.rate.is_quiet()) } else { 0 };
         let was_large = active.is_large(writer.backlog.bytes);
         active.extend_copy(&slices, bytes, copy_bytes_max);
-        if active.space.is_recycled() {
-            let end = start + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
-            slices.push(IoSlice::new(active.space.zeros_after(end)));
-        }
         assert!(active.position + bytes <= active.space.allocated(), "an append must fit into allocated space");
-        if let Err(source) = active.space.file.write_at(start, &mut slices) {
+        let (points, end) = lay_out(active, &writer.plan, entries, bytes);
+        let first = points.first().copied().unwrap_or(end.next_point());
+        if let Err(source) = self.send(active, Encoded { start, slices, first, next: end.next_point() }, wants_pool) {
             let file = active.space.path.to_path_buf();
             let error = FileError::Io { step: FileStep::Write, file, source };
             return Err(self.flusher.poison().set(error).into());
@@ -177,7 +179,7 @@ impl Inner {
             self.flusher.note_large_write(&active.space.file);
         }
         let new_segment = header.map(|_| Arc::clone(&active.segment));
-        advance(active, &writer.plan, entries, options.index_interval_bytes, bytes);
+        advance(active, points, end, options.index_interval_bytes);
         active.segment.note_append(now);
         if let Some(end) = active.end {
             writer.last = Some(end.last);
@@ -319,39 +321,41 @@ fn slices<'a>(
     slices
 }
 
-/// Moves the end of the active segment past the planned entries and publishes them to readers.
-fn advance(active: &mut Active, plan: &[Planned], entries: &[NewEntry], interval_bytes: u32, bytes: u64) {
-    let first = active.position;
-    let mut max_timestamp = active.end.and_then(|end| end.max_timestamp);
-    let mut membership_position = active.end.and_then(|end| end.membership_position);
-    let mut next_offset = Offset::ZERO;
-    let mut last = EntryId::default();
-    let frames = plan.iter().zip(entries).map(|(planned, entry)| {
-        let position = first + planned.position;
-        let max_timestamp_before = max_timestamp;
-        max_timestamp = max_timestamp.max(planned.max_timestamp);
+/// Returns the places of the planned entries in the active segment, and its end after them.
+fn lay_out(active: &Active, plan: &[Planned], entries: &[NewEntry], bytes: u64) -> (Vec<Point>, SegmentEnd) {
+    let mut end = SegmentEnd {
+        position: active.position + bytes,
+        last: EntryId::default(),
+        next_offset: Offset::ZERO,
+        max_timestamp: active.end.and_then(|end| end.max_timestamp),
+        membership_position: active.end.and_then(|end| end.membership_position),
+    };
+    let mut points = Vec::with_capacity(entries.len());
+    for (planned, entry) in plan.iter().zip(entries) {
+        let position = active.position + planned.position;
+        let max_timestamp_before = end.max_timestamp;
+        points.push(Point { offset: planned.base_offset, max_timestamp_before, index: entry.id.index, position });
+        end.last = planned.last;
+        end.next_offset = planned.base_offset.saturating_add(u64::from(planned.record_count));
+        end.max_timestamp = end.max_timestamp.max(planned.max_timestamp);
         if entry.kind == EntryKind::Membership {
-            membership_position = Some(position);
-        }
-        last = planned.last;
-        next_offset = planned.base_offset.saturating_add(u64::from(planned.record_count));
-        Point { offset: planned.base_offset, max_timestamp_before, index: entry.id.index, position }
-    });
-    let points = due_points(&mut active.last_point, frames, interval_bytes);
-    active.position = first + bytes;
-    let end = SegmentEnd { position: active.position, last, next_offset, max_timestamp, membership_position };
-    active.end = Some(end);
-    active.segment.extend(end, &points);
-}
-
-/// Selects the frames that become points of the index: each lies at least an interval after the previous point.
-fn due_points(last_point: &mut u64, frames: impl Iterator<Item = Point>, interval_bytes: u32) -> Vec<Point> {
-    let mut due = Vec::new();
-    for point in frames {
-        if *last_point == 0 || point.position - *last_point >= u64::from(interval_bytes) {
-            *last_point = point.position;
-            due.push(point);
+            end.membership_position = Some(position);
         }
     }
-    due
+    (points, end)
+}
+
+/// Moves the end of the active segment past new frames, and publishes them to readers.
+fn advance(active: &mut Active, mut points: Vec<Point>, end: SegmentEnd, interval_bytes: u32) {
+    // Each point of the index lies at least an interval after the previous one.
+    points.retain(|point| {
+        let is_due = active.last_point == 0 || point.position - active.last_point >= u64::from(interval_bytes);
+        if is_due {
+            active.last_point = point.position;
+        }
+        is_due
+    });
+    active.position = end.position;
+    active.end = Some(end);
+    active.segment.extend(end, &points);
 }

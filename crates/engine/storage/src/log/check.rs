@@ -113,6 +113,7 @@ impl Log {
 
     /// Advances `position` over the intact frames that begin before `stop`, and returns what else it has found.
     fn verify(&self, segment: &Segment, position: &mut u64, stop: u64) -> Result<Option<CorruptCause>, FileError> {
+        self.inner.write_tail(segment)?;
         let file =
             self.inner.disk.open_uncached(&segment.path).map_err(FileError::io(FileStep::Open, &segment.path))?;
         let mut window = Window::new(&file, &segment.path)?;

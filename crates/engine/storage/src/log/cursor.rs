@@ -1,4 +1,4 @@
-//! Cursor over the frames in a segment's map.
+//! Cursor over the frames in a segment's map, and in the chunks of its tail.
 //!
 //! Owns: the checks that a frame must pass before it is served. Never: reads beyond the given end, or trusts an
 //! earlier verification: the kernel may have read the page from the disk again.
@@ -16,6 +16,7 @@ use crate::disk::FileView;
 use crate::entry::{Entry, EntryKind};
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader};
 use crate::joined::Joined;
+use crate::pool::Found;
 
 /// A frame that a cursor has read.
 #[derive(Clone, Copy, Debug)]
@@ -47,10 +48,8 @@ impl Frame {
 /// A position between two frames of a segment.
 pub(super) struct Cursor<'segment> {
     segment: &'segment Segment,
-    view: Arc<dyn FileView>,
-    /// The bytes from `start` to `end` of the segment.
-    bytes: Bytes,
-    start: u64,
+    /// The part of the segment that holds the frame that was read last.
+    window: Window,
     end: u64,
     position: u64,
     /// Expected index of the next frame.
@@ -58,13 +57,52 @@ pub(super) struct Cursor<'segment> {
     offset: Offset,
 }
 
+/// Whole frames that lie together, in the map or in a chunk of the pool.
+struct Window {
+    start: u64,
+    bytes: Bytes,
+    /// `None` for a chunk.
+    view: Option<Arc<dyn FileView>>,
+}
+
+impl Window {
+    /// Returns the frames from `start` on, at most up to `end`.
+    fn at(segment: &Segment, start: u64, end: u64) -> Result<Self, ReadError> {
+        let below = match segment.frames_at(start) {
+            Found::InMemory(mut bytes) => {
+                bytes.truncate(usize::try_from(end - start).unwrap_or(usize::MAX));
+                return Ok(Self { start, bytes, view: None });
+            }
+            Found::InFile { below } => below.min(end),
+        };
+        let view = segment.view()?;
+        Ok(Self { start, bytes: view.slice(start..below), view: Some(view) })
+    }
+
+    fn end(&self) -> u64 {
+        self.start + self.bytes.len() as u64
+    }
+
+    fn from(&self, position: u64) -> &[u8] {
+        let from = usize::try_from(position - self.start).unwrap_or(usize::MAX);
+        self.bytes.get(from..).unwrap_or_default()
+    }
+
+    /// Returns the header of a frame without verifying it.
+    fn header_at(&self, position: u64) -> Result<FrameHeader, FrameError> {
+        if let Some(view) = &self.view {
+            view.will_touch(position..self.end().min(position + FRAME_HEADER_BYTES as u64));
+        }
+        FrameHeader::read(self.from(position))
+    }
+}
+
 impl<'segment> Cursor<'segment> {
     /// Starts at an indexed frame and ends at `end`, which must have been published.
     pub(super) fn at(segment: &'segment Segment, point: Point, end: u64) -> Result<Self, ReadError> {
-        let start = point.position.min(end);
-        let view = segment.view()?;
-        let bytes = view.slice(start..end);
-        Ok(Self { segment, view, bytes, start, end, position: start, index: point.index, offset: point.offset })
+        let position = point.position.min(end);
+        let window = Window::at(segment, position, end)?;
+        Ok(Self { segment, window, end, position, index: point.index, offset: point.offset })
     }
 
     /// Starts at the first frame and ends at `end`.
@@ -77,21 +115,16 @@ impl<'segment> Cursor<'segment> {
     }
 
     fn within(&self, position: u64, length: u64) -> Option<Bytes> {
-        let from = usize::try_from(position.checked_sub(self.start)?).ok()?;
+        let Window { start, bytes, .. } = &self.window;
+        let from = usize::try_from(position.checked_sub(*start)?).ok()?;
         let to = from.checked_add(usize::try_from(length).ok()?)?;
-        (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
-    }
-
-    fn rest(&self) -> &[u8] {
-        let from = usize::try_from(self.position - self.start).unwrap_or(usize::MAX);
-        self.bytes.get(from..).unwrap_or_default()
+        (to <= bytes.len()).then(|| bytes.slice(from..to))
     }
 
     /// Returns the header of the next frame without verifying it, so that a read can end before it pays for a frame that
-    /// does not fit.
+    /// does not fit. Returns `None` at the end of the window.
     pub(super) fn peek(&self) -> Option<FrameHeader> {
-        self.view.will_touch(self.position..self.end.min(self.position + FRAME_HEADER_BYTES as u64));
-        FrameHeader::read(self.rest()).ok()
+        self.window.header_at(self.position).ok()
     }
 
     /// Returns the next frame; `None` at the end.
@@ -99,6 +132,9 @@ impl<'segment> Cursor<'segment> {
     pub(super) fn next(&mut self) -> Result<Option<Frame>, ReadError> {
         if self.position >= self.end {
             return Ok(None);
+        }
+        if self.position >= self.window.end() {
+            self.window = Window::at(self.segment, self.position, self.end)?;
         }
         let header = self.verify().map_err(|error| match error {
             FrameError::Newer(newer) => ReadError::NewerEntry { file: self.segment.path.to_path_buf(), newer },
@@ -154,19 +190,22 @@ impl<'segment> Cursor<'segment> {
     }
 
     fn verify(&self) -> Result<FrameHeader, FrameError> {
+        // A chunk holds what this process has just computed the checksum of.
+        let Some(view) = &self.window.view else { return self.window.header_at(self.position) };
         if let Some(header) = self.peek() {
-            self.view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
+            view.will_touch(self.position..self.position.saturating_add(header.aligned_bytes()));
         }
-        FrameHeader::verify_padded(self.rest(), self.segment.salt)
+        FrameHeader::verify_padded(self.window.from(self.position), self.segment.salt)
     }
 
-    /// Returns the payload of a frame that this cursor has read.
+    /// Returns the payload of the frame that this cursor has read last.
     pub(super) fn payload(&self, frame: &Frame) -> Bytes {
+        assert!(frame.position >= self.window.start, "the cursor must not have left the frame's window");
         let from = frame.position + FRAME_HEADER_BYTES as u64;
         self.within(from, u64::from(frame.header.payload_bytes)).unwrap_or_default()
     }
 
-    /// Returns the entry of a frame that this cursor has read.
+    /// Returns the entry of the frame that this cursor has read last.
     pub(super) fn entry(&self, frame: &Frame) -> Entry {
         Entry {
             id: frame.header.id,

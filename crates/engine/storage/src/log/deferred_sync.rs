@@ -5,7 +5,7 @@
 //! Invariants. An append is released early only if:
 //! - It has nothing but batches outside of transactions.
 //! - Its records lie below a durable mark. So a start after a power loss knows which offsets may have been given.
-//! - The manifest lists its segment. So a start after a kill finds it.
+//! - It is in the page cache, and the manifest lists its segment. So a start after a kill finds it.
 //! - All earlier appends were released.
 
 use std::sync::{Arc, Mutex, Weak};
@@ -82,6 +82,7 @@ impl Inner {
 
         let must_wait = room == 0
             || writer.is_manifest_due
+            || writer.active.as_ref().is_some_and(|active| deferred.is_some() && active.space.file.is_pooled())
             || !writer.pending.is_empty()
             || writer.backlog.bytes > BACKLOG_BYTES_MAX;
         let Some(DeferredSync { records_max, delay_max }) = deferred.filter(|_| !must_wait) else {

@@ -104,6 +104,7 @@ impl Log {
             marking: Mutex::new(()),
             checkpointing: Mutex::new(()),
             measurement: Mutex::new(None),
+            has_missed_pool: false.into(),
             me: me.clone(),
         });
         inner.publish(&lock(&inner.writer));

@@ -63,6 +63,7 @@ pub(super) struct IntactFrames {
 
 impl IntactFrames {
     pub(super) fn open(log: &Inner, segment: &Arc<Segment>, position: u64) -> Result<Self, FileError> {
+        log.write_tail(segment)?;
         let path = &segment.path;
         let file = if_exists(log.disk.open_read_only(path)).map_err(FileError::io(FileStep::Open, path))?;
         let window = file.map(|file| Window::new(&file, path)).transpose()?;

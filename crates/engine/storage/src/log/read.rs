@@ -19,6 +19,7 @@ use super::index::Point;
 use super::segment::{Segment, read};
 use super::{Inner, Log, View};
 use crate::entry::{Entry, EntryKind};
+use crate::pool::Found;
 
 /// Batches that were read, in order.
 #[derive(Clone, Debug, Default)]
@@ -60,6 +61,7 @@ impl View {
     ) -> Result<(), ReadError> {
         let from = slices.next_offset;
         let Some(place) = self.holder_of_offset(from) else { return Ok(()) };
+        log.note_read(self, place, |evicted| from < evicted.offset);
         for segment in self.from(place) {
             let mut cursor = cursor_near(segment, |point| point.offset <= from)?;
             while let Some(frame) = log.next_frame(&mut cursor, |_, offset| offset <= slices.next_offset)? {
@@ -95,7 +97,8 @@ impl View {
     /// data that this process wrote is assumed to be in memory.
     fn is_cold(&self, segment: &Arc<Segment>, from: Offset) -> bool {
         let is_recent = self.segments.iter().rev().take(2).any(|recent| Arc::ptr_eq(recent, segment));
-        !(is_recent && from >= segment.written_from_offset)
+        let is_evicted = segment.evicted().is_some_and(|evicted| from < evicted.offset);
+        !is_recent || from < segment.written_from_offset || is_evicted
     }
 }
 
@@ -164,8 +167,10 @@ impl Inner {
                 _ => segment.first_position,
             };
             let stop = start.saturating_add(wanted).saturating_add(u64::from(self.options().index_interval_bytes));
-            segment.view()?.populate(start..stop.min(end));
-            wanted = wanted.saturating_sub(end - start);
+            if let Found::InFile { below } = segment.frames_at(start) {
+                segment.view()?.populate(start..stop.min(end).min(below));
+            }
+            wanted = wanted.saturating_sub(end.saturating_sub(start));
             if wanted == 0 {
                 break;
             }
@@ -214,6 +219,7 @@ impl Log {
         }
         // A log may begin at any index. A read from before its first entry starts there and is not an error.
         let place = view.holder_of_index(from).unwrap_or(0);
+        self.inner.note_read(&view, place, |evicted| from < evicted.index);
         let mut next = from;
         for segment in view.from(place) {
             let mut cursor = cursor_near(segment, |point| point.index <= next)?;
@@ -314,17 +320,20 @@ impl Log {
     }
 
     /// Returns whether a read at `from` may have to wait for the disk. Only records in the two newest segments count as
-    /// warm, and only if this process wrote them.
+    /// warm, and only if this process wrote them and they have not left the pool.
     pub fn is_cold(&self, from: Offset) -> bool {
         let view = self.inner.view();
         let place = view.holder_of_offset(from);
         place.and_then(|place| view.segments.get(place)).is_some_and(|segment| view.is_cold(segment, from))
     }
 
-    /// Returns whether an entry lies before the two newest segments, so that reading it may have to wait for the disk.
+    /// Returns whether an entry lies before the two newest segments or has left the pool, so that reading it may have to
+    /// wait for the disk.
     pub fn is_old(&self, index: LogIndex) -> bool {
         let view = self.inner.view();
-        view.holder_of_index(index).is_some_and(|place| place + 2 < view.segments.len())
+        let Some(place) = view.holder_of_index(index) else { return false };
+        let evicted = view.segments.get(place).and_then(|segment| segment.evicted());
+        place + 2 < view.segments.len() || evicted.is_some_and(|evicted| index < evicted.index)
     }
 
     /// Reads the data into memory that a read of `bytes` at `from` will access. Waits for the disk, so it must not run

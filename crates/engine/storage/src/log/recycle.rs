@@ -16,6 +16,7 @@ use super::space::Space;
 use super::writer::Writer;
 use super::{Inner, SegmentNumber};
 use crate::FileError;
+use crate::disk::DiskFile as _;
 use crate::locks::lock;
 
 /// The limits on the spares of a log. One spare may be larger.
@@ -99,6 +100,10 @@ impl Inner {
             // A file that was removed meanwhile has nothing left to free.
             writer.stale_tails.drain(..).filter_map(|(space, end)| Some((space.open().ok()?, space, end))).collect()
         };
+        // A queued write may reach beyond the end, where it would need new space afterwards.
+        if tails.iter().any(|(_, space, _)| space.file.has_queued_writes()) && self.flusher.write_queued().is_err() {
+            return;
+        }
         tails.iter().for_each(|(file, space, end)| space.discard_from(&**file, *end));
     }
 

@@ -24,6 +24,7 @@ use super::segment_header::{FoundHeader, SegmentHeader};
 use crate::disk::{Disk, FileView};
 use crate::error::{FileError, FileStep};
 use crate::files::{self, if_exists};
+use crate::pool::{Found, Tail};
 
 /// Locks for reading, even if an earlier holder panicked.
 pub(super) fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
@@ -50,6 +51,8 @@ pub(super) struct Segment {
     view: Slot<Arc<dyn FileView>>,
     /// View that is kept when the file is removed.
     last_view: OnceLock<Arc<dyn FileView>>,
+    /// Set by the first append that takes the pool.
+    pub(super) tail: OnceLock<Arc<Tail>>,
     /// The users of the maps that were made, also of released ones.
     map_users: RwLock<Vec<Weak<dyn Send + Sync>>>,
     /// Position of `end`, for readers that need nothing else. Stored after the bytes below it were written.
@@ -78,6 +81,14 @@ impl Mapped for Index {
     }
 }
 
+impl SegmentEnd {
+    /// Returns the place of a frame that would follow.
+    pub(super) fn next_point(self) -> Point {
+        let index = self.last.index.next();
+        Point { offset: self.next_offset, max_timestamp_before: self.max_timestamp, index, position: self.position }
+    }
+}
+
 const NEVER: i64 = i64::MIN;
 
 impl Segment {
@@ -99,6 +110,7 @@ impl Segment {
             index_interval_bytes,
             view: Slot::new(None),
             last_view: OnceLock::new(),
+            tail: OnceLock::new(),
             map_users: RwLock::default(),
             readable: end.position.into(),
             end: RwLock::new(end),
@@ -203,23 +215,34 @@ impl Segment {
         }
     }
 
-    /// Returns the last indexed frame for which `at_or_before` is true; the first frame if there is none.
+    /// Returns the last known start of a frame for which `at_or_before` is true; the first frame if there is none.
     pub(super) fn find(&self, at_or_before: impl Fn(&Point) -> bool) -> Result<Point, ReadError> {
         if read(self.index.lock()).is_none() {
             self.load_index()?;
         }
-        let found = read(self.index.lock()).as_ref().and_then(|index| index.last_where(at_or_before));
-        Ok(found.unwrap_or(self.first_point()))
+        let indexed = read(self.index.lock()).as_ref().and_then(|index| index.last_where(&at_or_before));
+        let indexed = indexed.unwrap_or(self.first_point());
+        let Some(tail) = self.tail.get() else { return Ok(indexed) };
+        // A chunk may not be published yet, or be truncated.
+        let end = self.readable();
+        let recent = tail.find(|point| point.position <= end && at_or_before(point));
+        Ok(recent.filter(|recent| recent.position > indexed.position).unwrap_or(indexed))
+    }
+
+    /// Returns where the frames from a published position on are.
+    pub(super) fn frames_at(&self, position: u64) -> Found {
+        self.tail.get().map_or(Found::InFile { below: u64::MAX }, |tail| tail.frames_at(position))
+    }
+
+    /// Returns the place before which frames may be only on the disk, because they were written directly.
+    pub(super) fn evicted(&self) -> Option<Point> {
+        self.tail.get()?.evicted()
     }
 
     /// Returns the first indexed frame after a position, or else the end of the segment.
     pub(super) fn point_after(&self, position: u64) -> Point {
         let indexed = read(self.index.lock()).as_ref().and_then(|index| index.first_after(position));
-        indexed.unwrap_or_else(|| {
-            let end = self.end();
-            let (offset, index) = (end.next_offset, end.last.index.next());
-            Point { offset, max_timestamp_before: end.max_timestamp, index, position: end.position }
-        })
+        indexed.unwrap_or_else(|| self.end().next_point())
     }
 
     /// Returns the index point of the first frame.

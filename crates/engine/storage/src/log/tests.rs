@@ -14,6 +14,7 @@ mod model;
 mod open_files;
 mod options;
 mod panics;
+mod pool;
 mod recycle;
 mod release;
 mod repair;

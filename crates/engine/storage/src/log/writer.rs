@@ -18,6 +18,7 @@ use super::file_name::SegmentNumber;
 use super::manifest::{Manifest, SegmentEnd};
 use super::rate::Rate;
 use super::release::RecentUse;
+use super::route::Route;
 use super::segment::Segment;
 use super::space::Space;
 use super::zero_ahead::SmallRounds;
@@ -114,6 +115,7 @@ pub(super) struct Writer {
     pub(super) backlog: Backlog,
     pub(super) small_rounds: SmallRounds,
     pub(super) rate: Rate,
+    pub(super) route: Route,
     pub(super) recent: RecentUse,
     /// The durable mark below which records may be released before their sync.
     pub(super) marked_below: Option<Offset>,

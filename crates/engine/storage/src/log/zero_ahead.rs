@@ -46,6 +46,9 @@ impl Inner {
         for _ in 0..pieces {
             let writer = &mut *lock(&self.writer);
             let Some(active) = writer.active.as_mut().filter(|_| !writer.is_closed) else { break };
+            if active.space.file.is_pooled() {
+                break;
+            }
             if active.space.open().is_err() {
                 // The next reservation reports it.
                 break;

@@ -27,12 +27,14 @@ use super::small_segments;
 use crate::disk::sim::{CrashMode, FaultRates, Random, SimDisk};
 use crate::planted::{Bug, plant};
 use crate::testing::{NOW, data_dir, entry};
-use crate::{DataDir, DataDirOptions, EntryKind, JournalOptions, Log, LogKey, LogOptions, RecoveryReport};
+use crate::{DataDir, DataDirOptions, EntryKind, JournalOptions, Log, LogKey, LogOptions, PoolOptions, RecoveryReport};
 
 const KEY: LogKey = LogKey::new([5; 16], 2);
 
 /// The scenarios from this seed on have a journal.
 const WITH_JOURNAL: u64 = 1_000_000_000;
+/// Those from this seed on have a pool too, which the larger appends take.
+const WITH_POOL: u64 = 2 * WITH_JOURNAL;
 
 type Outcome = Result<(), Box<dyn Error>>;
 
@@ -43,6 +45,8 @@ struct Machine {
     report: RecoveryReport,
     /// A second log, without which no round would use the journal.
     companion: Option<Log>,
+    /// The size of a log that has sealed segments to recycle.
+    spare_bytes: u64,
 }
 
 impl Machine {
@@ -50,9 +54,14 @@ impl Machine {
         // With one descriptor, the active segment and the next one take it from each other, and are opened again.
         let has_journal = seed >= WITH_JOURNAL;
         let open_segments_max = if has_journal { 3 } else { 1 };
-        let options = DataDirOptions { starts_flusher: false, open_segments_max, ..DataDirOptions::default() };
+        // The pool is so small that it is often full, and that most reads miss it.
+        let pool = PoolOptions::forced(16 << 10, 150);
+        let pool = Some(pool).filter(|_| seed >= WITH_POOL);
+        let options = DataDirOptions { starts_flusher: false, open_segments_max, pool, ..DataDirOptions::default() };
         let data_dir = data_dir(Arc::new(disk.clone()), Path::new("/data"), options)?;
-        let (log, report) = data_dir.open_log(KEY, small_segments())?;
+        // Direct writes need whole blocks.
+        let blocks = LogOptions { segment_bytes_max: 8192, allocate_bytes_min: 4096, ..small_segments() };
+        let (log, report) = data_dir.open_log(KEY, if pool.is_some() { blocks } else { small_segments() })?;
         let companion = has_journal
             .then(|| {
                 data_dir
@@ -63,7 +72,8 @@ impl Machine {
             // A file holds two blocks.
             data_dir.enable_journal(JournalOptions { nonce: seed, file_bytes_max: 16 << 10 })?;
         }
-        Ok(Self { data_dir, log, report, companion: companion.map(|(log, _)| log) })
+        let spare_bytes = if pool.is_some() { 18_000 } else { 5_000 };
+        Ok(Self { data_dir, log, report, companion: companion.map(|(log, _)| log), spare_bytes })
     }
 
     fn append_to_companion(&self, kind: EntryKind, bytes: usize) -> Outcome {
@@ -251,6 +261,13 @@ fn no_cut_of_the_power_loses_what_the_journal_acknowledged() {
 }
 
 #[test]
+fn no_cut_of_the_power_loses_what_was_written_from_the_pool() {
+    let seed = WITH_POOL + from_environment("HIGHWATER_SEED", 1) % WITH_JOURNAL;
+    println!("HIGHWATER_SEED={seed}");
+    explore(seed, crash_points());
+}
+
+#[test]
 fn no_failed_call_loses_what_was_acknowledged() {
     let first = from_environment("HIGHWATER_SEED", 1);
     let run = |seed| {
@@ -261,6 +278,8 @@ fn no_failed_call_loses_what_was_acknowledged() {
     assert!(failures > 1500, "the scenarios cause too few rare events");
     let with_journal: u64 = (first..first + 1500).map(|seed| run(WITH_JOURNAL + seed)).sum();
     assert!(with_journal > 1500, "the scenarios with a journal cause too few failures");
+    let with_pool: u64 = (first..first + 1500).map(|seed| run(WITH_POOL + seed)).sum();
+    assert!(with_pool > 1500, "the scenarios with a pool cause too few failures");
 }
 
 /// Checks that the test finds an injected bug. Otherwise a successful run would prove nothing.
@@ -268,13 +287,14 @@ fn no_failed_call_loses_what_was_acknowledged() {
 fn injected_bugs_are_caught() {
     let bugs = [Bug::AckBeforeSync, Bug::AckBeforeManifest, Bug::ForgetTruncation, Bug::AppendBehindTornTail];
     let of_journal = [Bug::JournalEmptiedBeforeSync, Bug::LaneNotSynced].map(|bug| (bug, WITH_JOURNAL));
-    for (bug, seed) in bugs.map(|bug| (bug, 1)).into_iter().chain(of_journal) {
+    let of_pool = [Bug::LastBlockForgotten, Bug::PoolNotWritten].map(|bug| (bug, WITH_POOL));
+    for (bug, seed) in bugs.map(|bug| (bug, 1)).into_iter().chain(of_journal).chain(of_pool) {
         plant(Some(bug));
         let caught = catch_unwind(|| explore(seed, 4000));
         plant(None);
         let Err(cause) = caught else { panic!("{bug:?} was injected but not caught") };
         let text = cause.downcast_ref::<String>().cloned().unwrap_or_default();
-        let is_for_it = ["LOST", "REFUSED", "Corrupt("].iter().any(|word| text.contains(word));
+        let is_for_it = ["LOST", "REFUSED", "Corrupt(", "is damaged at byte"].iter().any(|word| text.contains(word));
         assert!(is_for_it, "{bug:?} was caught for another reason: {text}");
     }
 }

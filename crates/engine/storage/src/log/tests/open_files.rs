@@ -9,7 +9,8 @@ use crate::testing::{NOW, batch, data_dir, entry};
 use crate::{AppendError, Appended, DataDir, DataDirOptions, EntryKind, Log, LogKey, LogOptions, SyncFilesystem};
 
 fn start(disk: &SimDisk, open_segments_max: usize, sync_filesystem: SyncFilesystem, logs: u32) -> (DataDir, Vec<Log>) {
-    let options = DataDirOptions { may_create: true, starts_flusher: false, open_segments_max, sync_filesystem };
+    let options =
+        DataDirOptions { may_create: true, starts_flusher: false, open_segments_max, sync_filesystem, pool: None };
     let data = data_dir(Arc::new(disk.clone()), Path::new("/data"), options).unwrap();
     let options = LogOptions { allocate_bytes_min: 4096, ..LogOptions::default() };
     let open = |number| data.open_log(LogKey::new([1; 16], number), options.clone()).unwrap().0;

@@ -8,10 +8,11 @@ use std::thread;
 use highwater_types::batch::{BatchHeader, verify_crc};
 use highwater_types::{LogIndex, Offset};
 
+use crate::disk::Disk as _;
 use crate::disk::os::OsDisk;
 use crate::log::ReadError;
 use crate::testing::{self, NOW, batch, data_dir};
-use crate::{DataDirOptions, EntryKind, Log, LogKey, LogOptions, NewEntry};
+use crate::{DataDirOptions, EntryKind, FlushCounts, Log, LogKey, LogOptions, NewEntry, PoolOptions};
 
 const ENTRIES: u64 = 6000;
 
@@ -79,8 +80,24 @@ fn read(log: &Log, committed: &AtomicU64, is_over: &AtomicBool) -> u64 {
 
 #[test]
 fn readers_beside_a_writer_see_no_gap_and_nothing_half_written() {
+    read_beside_a_writer(None);
+}
+
+/// Appends change between the pool and the page cache all the time, and the readers' maps read ahead into direct writes.
+#[test]
+fn readers_beside_direct_writes_see_no_gap_and_nothing_half_written() {
+    if let Some(obstacle) = OsDisk::new().obstacle_to_direct_writes(&std::env::temp_dir()) {
+        println!("SKIPPED: direct writes: {obstacle}");
+        return;
+    }
+    let pool = PoolOptions { slabs_max: 4, ..PoolOptions::forced(32 << 10, 500) };
+    assert!(read_beside_a_writer(Some(pool)).direct_bytes > 0);
+}
+
+fn read_beside_a_writer(pool: Option<PoolOptions>) -> FlushCounts {
     let dir = tempfile::tempdir().unwrap();
-    let data_dir = data_dir(Arc::new(OsDisk::new()), dir.path(), DataDirOptions::default()).unwrap();
+    let options = DataDirOptions { pool, ..DataDirOptions::default() };
+    let data_dir = data_dir(Arc::new(OsDisk::new()), dir.path(), options).unwrap();
     let options = LogOptions { segment_bytes_max: 64 * 1024, allocate_bytes_min: 4096, ..LogOptions::default() };
     let key = LogKey::new([1; 16], 1);
     let (log, _) = data_dir.open_log(key, options.clone()).unwrap();
@@ -105,4 +122,5 @@ fn readers_beside_a_writer_see_no_gap_and_nothing_half_written() {
     let (log, report) = data_dir.open_log(key, options).unwrap();
     assert!(report.was_clean);
     assert_eq!((log.state().last, log.state().log_start), (state.last, state.log_start));
+    data_dir.flusher().counts()
 }

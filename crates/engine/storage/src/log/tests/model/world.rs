@@ -108,7 +108,7 @@ impl World {
 
     /// Fills some segments and purges them, so that the next ones are recycled.
     pub(super) fn leave_spares(&mut self, machine: &Machine) -> Outcome {
-        while machine.log.state().size_bytes < 5_000 {
+        while machine.log.state().size_bytes < machine.spare_bytes {
             self.append(machine)?;
         }
         machine.log.maintain(Timestamp::from_ms(self.now_ms))?;
