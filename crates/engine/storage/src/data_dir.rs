@@ -11,6 +11,7 @@
 //!   DATA/reserve     space for what must be written when the disk is full
 //!   DATA/journal.N   copies of appends whose segments are not synced yet
 //!   DATA/logs/KEY/   one folder per log
+//!   DATA/logs/trash/ files that are about to be removed
 //!   DATA/generations marks that tell a log from an earlier one with its key (see `generations`)
 //!   DATA/recovering  marks of logs that may lack what they acknowledged (see `quarantine` and `power_loss`)
 //!   DATA/quarantine  damaged logs, unchanged
@@ -48,6 +49,7 @@ use crate::pool::{Pool, PoolOptions};
 use crate::reserve::{NEW_LOG_FREE_BYTES_MIN, Reserve};
 use crate::sealed_file::{self, FileKind};
 use crate::starts::{STARTS, StartFile};
+use crate::trash::{TRASH, Trash};
 use crate::votes::VoteFile;
 
 pub(crate) mod generations;
@@ -180,6 +182,7 @@ impl DataDir {
         flusher.held = Some(held);
         flusher.limit_open_files(options.open_segments_max);
         flusher.pool = options.pool.and_then(|pool| Pool::where_faster(&disk, &path.join(LOGS), pool));
+        flusher.trash = options.starts_flusher.then(|| Trash::new(Arc::clone(&disk), &path.join(LOGS)));
         flusher.reserve = Arc::new(Reserve::new(Arc::clone(&disk), path.join(RESERVE)));
         let flusher = Arc::new(flusher);
         let votes = VoteFile::open(Arc::clone(&disk), &path.join(VOTES), Arc::clone(&flusher))?;
@@ -342,10 +345,11 @@ impl DataDir {
         self.flusher.reserve.refill();
     }
 
-    /// Removes the files that logs keep for their next segments. Blocks.
+    /// Removes the files that logs keep for their next segments, and those in the trash. Blocks.
     pub fn remove_spares(&self) {
         let logs: Vec<_> = lock(&self.opened).values().flatten().cloned().collect();
         logs.iter().for_each(LogWatch::remove_spares);
+        self.flusher.trash.iter().for_each(Trash::empty_now);
     }
 
     fn poison_if_sync_failed(&self, error: &FileError) {
@@ -452,7 +456,7 @@ fn make_records_private(disk: &dyn Disk, path: &Path) {
 
 fn is_leftover(entry: &DirEntry) -> bool {
     let key = entry.name.strip_suffix(DELETED).or_else(|| entry.name.strip_suffix(".tmp"));
-    entry.is_dir && key.is_some_and(|name| name.parse::<LogKey>().is_ok())
+    entry.is_dir && (entry.name == TRASH || key.is_some_and(|name| name.parse::<LogKey>().is_ok()))
 }
 
 fn log_key(entry: &DirEntry) -> Option<LogKey> {

@@ -42,6 +42,7 @@ use crate::log::GroupMeters;
 use crate::poison::{Poison, PoisonHook, Poisoned};
 use crate::pool::Pool;
 use crate::reserve::Reserve;
+use crate::trash::Trash;
 
 mod copy_limit;
 mod gather;
@@ -164,6 +165,8 @@ pub struct Flusher {
     shared: Arc<Shared>,
     /// That of the rounds, and that of the lane.
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// `None` if files are removed at once. It precedes the lock, so that it is emptied while that is held.
+    pub(crate) trash: Option<Trash>,
     /// Lock of the data directory: every log has a handle of the flusher, so no log outlives the lock.
     pub(crate) held: Option<Box<dyn DiskLock>>,
     /// Space for writes that must succeed on a full disk. Kept here because all of them have access to the flusher.
@@ -212,6 +215,7 @@ impl Flusher {
             group_meters: GroupMeters::default(),
             copy_limit: CopyLimit::default(),
             pool: None,
+            trash: None,
             open_files,
         }
     }

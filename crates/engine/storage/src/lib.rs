@@ -32,6 +32,7 @@ pub mod sealed_file;
 mod spare;
 pub mod starts;
 pub mod testing;
+mod trash;
 mod votes;
 
 pub use background::{Background, BackgroundTask};

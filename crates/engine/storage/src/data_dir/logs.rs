@@ -109,7 +109,7 @@ impl DataDir {
     }
 
     /// Deletes a log and its votes durably. The log must be closed and its last handle not in use. Deleting a log that
-    /// does not exist succeeds. The disk space is free once readers have dropped their last slice of the log.
+    /// does not exist succeeds. The disk space is free soon after readers have dropped their last slice of the log.
     ///
     /// # Errors
     /// When the disk fails; a failed sync poisons the directory.
@@ -130,6 +130,9 @@ impl DataDir {
         Mark::ALL.into_iter().try_for_each(|mark| self.clear_mark(mark, key))?;
         self.marks.offsets.set(key, None)?;
         self.marks.generations.update(key, |_| Generation::default())?;
+        if self.flusher.trash.as_ref().is_some_and(|trash| trash.take(deleted)) {
+            return Ok(());
+        }
         self.disk.remove_dir_all(deleted).map_err(FileError::io(FileStep::Remove, deleted))
     }
 

@@ -21,6 +21,7 @@ use crate::entry::{Boundary, EntryKind, MembershipEntry};
 use crate::files;
 use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
+use crate::trash::TRASHED_BYTES_MIN;
 
 /// Contents of the log after entries were dropped.
 struct Kept {
@@ -196,6 +197,9 @@ impl Inner {
         // The caller's list holds one reference. Any other may belong to a reader.
         if Arc::strong_count(segment) > 1 {
             segment.outlive_file();
+        }
+        if let Some(trash) = self.flusher.trash.as_ref().filter(|_| segment.readable() >= TRASHED_BYTES_MIN) {
+            let _otherwise_removed_below = trash.take(&segment.path);
         }
         for path in [segment.path.to_path_buf(), segment.header.number.index_path(&self.dir)] {
             if let Err(error) = files::remove(&*self.disk, &path) {
