@@ -13,7 +13,7 @@ from .commands import RunError
 from .driver import Driver
 from .loads import Generator, highwater_queue, wait_until_ready
 from .results import Results
-from .rounds import Measure, interleave
+from .rounds import Measure, interleave, together
 from .server import Server
 from .tables import CPU, RATE
 
@@ -114,7 +114,11 @@ def measure(load: str, arguments: argparse.Namespace, results: Results) -> None:
             except install.SkippedError as reason:
                 raise RunError(f"the load '{load}' cannot run, because {reason}; choose others with --only") from None
         deadline = time.monotonic() + 60 * arguments.minutes
-        interleave({load: cases}, results, 1 if arguments.smoke else arguments.rounds, deadline)
+        rounds = 1 if arguments.smoke else arguments.rounds
+        if arguments.together:
+            together(load, cases, results, rounds, deadline)
+        else:
+            interleave({load: cases}, results, rounds, deadline)
 
 
 def comparison(results: Results) -> str:
@@ -140,6 +144,7 @@ def main() -> int:
     add("--nodes", type=options.positive, default=1, help="nodes of each cluster (default: %(default)s)")
     add("--only", choices=LOADS, nargs="+", default=LOADS, help="measure only these loads")
     add("--minutes", type=options.positive, default=2, help="time limit of each load (default: %(default)s)")
+    add("--together", action="store_true", help="load both at the same time, which makes the CPU ratios less noisy")
     arguments, results = parser.parse_args(), Results()
     for load in arguments.only:
         measure(load, arguments, results)

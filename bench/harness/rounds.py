@@ -4,6 +4,7 @@ import math
 import os
 import time
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from .commands import RunError, log
@@ -34,9 +35,25 @@ def interleave(cases: Cases, results: Results, rounds: int, deadline: float = ma
         took = time.monotonic() - began
 
 
+def together(load: str, systems: Mapping[str, Measure], results: Results, rounds: int, deadline: float) -> None:
+    """Measure all systems at the same time in each round, so that even brief changes of speed affect them alike."""
+    for _ in range(rounds):
+        _wait_until_idle()
+        with ThreadPoolExecutor(len(systems)) as threads:
+            runs = [threads.submit(_record, load, system, measure, results) for system, measure in systems.items()]
+        for run in runs:
+            run.result()
+        if time.monotonic() > deadline:
+            return
+
+
 def _measure(load: str, system: str, measure: Measure, results: Results) -> None:
-    began = time.monotonic()
     _wait_until_idle()
+    _record(load, system, measure, results)
+
+
+def _record(load: str, system: str, measure: Measure, results: Results) -> None:
+    began = time.monotonic()
     series = results.series(load, system)
     try:
         figures = measure()

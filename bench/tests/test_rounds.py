@@ -1,3 +1,5 @@
+import math
+import threading
 import unittest
 from functools import partial
 from unittest import mock
@@ -26,6 +28,12 @@ class Rounds(unittest.TestCase):
         self.assertEqual(self.results.series("load", "b").failures, ["refused"] * 3)
         self.assertEqual(len(self.results.series("load", "c").rounds), 3)
         self.assertTrue(self.results.has_failures())
+
+    def test_systems_that_run_together_overlap_in_each_round(self):
+        barrier = threading.Barrier(2, timeout=10)
+        systems = dict.fromkeys("ab", lambda: {"place": float(barrier.wait())})
+        rounds.together("load", systems, self.results, 3, math.inf)
+        self.assertEqual([len(self.results.series("load", name).rounds) for name in "ab"], [3, 3])
 
     def test_the_time_limit_leaves_one_whole_round(self):
         rounds.interleave(self.cases, self.results, 3, deadline=0)
