@@ -16,6 +16,7 @@ use super::{DirectWrite, FailedWrite};
 const QUEUED_WRITES_MAX: usize = 128;
 /// `IOCB_CMD_PWRITEV` in linux/aio_abi.h.
 const WRITE_VECTORED: u16 = 8;
+const TURN_OFF: &str = "set data.direct_writes = \"never\"";
 
 /// `struct iocb` in linux/aio_abi.h.
 #[repr(C)]
@@ -46,7 +47,11 @@ struct Completion {
 
 /// The kernel's queue of requests. It is empty between the calls of [`Queue::write`].
 #[derive(Debug)]
-pub(super) struct Queue(c_ulong);
+pub(super) struct Queue {
+    context: c_ulong,
+    /// Set once the log has said that a write was refused.
+    has_warned: bool,
+}
 
 /// What the kernel has done with a write.
 enum Outcome {
@@ -61,11 +66,17 @@ fn checked(result: c_long) -> io::Result<usize> {
 }
 
 impl Queue {
-    pub(super) fn new() -> io::Result<Self> {
+    /// Returns `None` if a sandbox forbids the call, or if the limit that all processes of the machine share is reached.
+    pub(super) fn open() -> Option<Self> {
         let mut context: c_ulong = 0;
         // SAFETY: io_setup(2) writes one number to `context`.
-        checked(unsafe { libc::syscall(libc::SYS_io_setup, QUEUED_WRITES_MAX, &raw mut context) })?;
-        Ok(Self(context))
+        let created = checked(unsafe { libc::syscall(libc::SYS_io_setup, QUEUED_WRITES_MAX, &raw mut context) });
+        if let Err(error) = created {
+            tracing::warn!(%error, "Linux refuses asynchronous I/O, so streams take the page cache; raise fs.aio-max-nr and restart, or {TURN_OFF}");
+            return None;
+        }
+        tracing::info!("writing streams with direct I/O");
+        Some(Self { context, has_warned: false })
     }
 
     /// Implements [`Disk::write_direct`](super::Disk::write_direct).
@@ -74,7 +85,14 @@ impl Queue {
         for (nth, (write, outcome)) in writes.iter().zip(outcomes).enumerate() {
             let written = match outcome {
                 Outcome::Written => Ok(()),
-                Outcome::Incomplete => write.through_page_cache(),
+                Outcome::Incomplete => {
+                    if !std::mem::replace(&mut self.has_warned, true) {
+                        tracing::warn!(
+                            "Linux has refused a direct write, which took the page cache instead; if the node is slow, {TURN_OFF}"
+                        );
+                    }
+                    write.through_page_cache()
+                }
                 Outcome::Failed(error) => Err(error),
             };
             written.map_err(|error| FailedWrite { nth, error })?;
@@ -128,7 +146,7 @@ impl Queue {
     /// The memory that the requests point to must stay unchanged until they have completed.
     unsafe fn submit(&mut self, requests: &[&Request]) -> usize {
         // SAFETY: io_submit(2) reads an array of pointers to requests. It writes only their keys.
-        let accepted = unsafe { libc::syscall(libc::SYS_io_submit, self.0, requests.len(), requests.as_ptr()) };
+        let accepted = unsafe { libc::syscall(libc::SYS_io_submit, self.context, requests.len(), requests.as_ptr()) };
         checked(accepted).unwrap_or(0)
     }
 
@@ -138,8 +156,9 @@ impl Queue {
         let buffer = completions.as_mut_ptr();
         let no_timeout = ptr::null::<libc::timespec>();
         // SAFETY: io_getevents(2) writes at most as many completions as the buffer has room for.
-        let found =
-            unsafe { libc::syscall(libc::SYS_io_getevents, self.0, count, QUEUED_WRITES_MAX, buffer, no_timeout) };
+        let found = unsafe {
+            libc::syscall(libc::SYS_io_getevents, self.context, count, QUEUED_WRITES_MAX, buffer, no_timeout)
+        };
         match checked(found) {
             Ok(found) => completions.truncate(found),
             Err(error) => {
@@ -154,7 +173,7 @@ impl Queue {
 impl Drop for Queue {
     fn drop(&mut self) {
         // SAFETY: io_destroy(2) takes no pointer.
-        let _nothing_is_queued = unsafe { libc::syscall(libc::SYS_io_destroy, self.0) };
+        let _nothing_is_queued = unsafe { libc::syscall(libc::SYS_io_destroy, self.context) };
     }
 }
 

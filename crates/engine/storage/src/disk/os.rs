@@ -42,7 +42,7 @@ pub struct OsDisk {
     residency: Arc<Residency>,
     /// Created for the first direct write, because a process that has one takes longer to exit.
     #[cfg(target_os = "linux")]
-    direct_queue: Mutex<Option<super::direct::Queue>>,
+    direct_queue: std::sync::OnceLock<Option<Mutex<super::direct::Queue>>>,
 }
 
 impl OsDisk {
@@ -183,13 +183,8 @@ impl Disk for OsDisk {
 
     #[cfg(target_os = "linux")]
     fn write_direct(&self, writes: &[super::DirectWrite], queued_bytes_max: u64) -> Result<(), super::FailedWrite> {
-        let mut queue = lock(&self.direct_queue);
-        if queue.is_none() {
-            // A sandbox may forbid the call, and all processes of the machine share a limit.
-            *queue = super::direct::Queue::new().ok();
-        }
-        match &mut *queue {
-            Some(queue) => queue.write(writes, queued_bytes_max),
+        match self.direct_queue.get_or_init(|| super::direct::Queue::open().map(Mutex::new)) {
+            Some(queue) => lock(queue).write(writes, queued_bytes_max),
             None => super::write_through_page_cache(writes),
         }
     }
