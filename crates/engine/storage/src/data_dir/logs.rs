@@ -8,7 +8,7 @@ use super::{DELETED, DataDir, INCOMPLETE, LOGS, log_key, log_path};
 use crate::error::{Damage, FileError, FileStep};
 use crate::files::if_exists;
 use crate::locks::lock;
-use crate::log::{Log, LogOptions, OpenLogError, RecoveryReport};
+use crate::log::{Log, LogOptions, LogWatch, OpenLogError, RecoveryReport};
 use crate::log_key::LogKey;
 
 impl DataDir {
@@ -122,9 +122,11 @@ impl DataDir {
         self.move_log(key, deleted)?;
         self.flusher.sync_dir(&self.path.join(LOGS))?;
         // A log that is still open stays registered, so that opening it again is refused.
-        lock(&self.opened)
-            .extract_if(key..=key, |_, watch| watch.as_ref().is_some_and(|watch| !watch.may_write()))
-            .for_each(drop);
+        let is_closed = |watch: &Option<LogWatch>| watch.as_ref().is_some_and(|watch| !watch.may_write());
+        let closed = lock(&self.opened).extract_if(key..=key, |_, watch| is_closed(watch)).next();
+        if let Some((_, Some(watch))) = closed {
+            watch.note_deletion();
+        }
         // Remove the votes only after the log: a replica without its vote could vote twice in one term.
         self.votes.remove(key);
         Mark::ALL.into_iter().try_for_each(|mark| self.clear_mark(mark, key))?;

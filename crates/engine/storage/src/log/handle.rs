@@ -276,6 +276,13 @@ impl LogWatch {
         }
     }
 
+    /// Frees the segments of a deleted log, whose handle a stalled reader may keep for any time.
+    pub(crate) fn note_deletion(&self) {
+        if let Some(inner) = self.0.upgrade() {
+            inner.segments().iter().for_each(|segment| segment.note_deletion());
+        }
+    }
+
     pub(crate) fn may_write(&self) -> bool {
         self.0.upgrade().is_some_and(|inner| !lock(&inner.writer).is_done)
     }

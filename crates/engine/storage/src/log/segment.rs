@@ -51,6 +51,8 @@ pub(super) struct Segment {
     view: Slot<Arc<dyn FileView>>,
     /// View that is kept when the file is removed.
     last_view: OnceLock<Arc<dyn FileView>>,
+    /// Set once the log is deleted. Its path may then belong to a new log with the same key.
+    is_deleted: AtomicBool,
     /// Set by the first append that takes the pool.
     pub(super) tail: OnceLock<Arc<Tail>>,
     /// The users of the maps that were made, also of released ones.
@@ -110,6 +112,7 @@ impl Segment {
             index_interval_bytes,
             view: Slot::new(None),
             last_view: OnceLock::new(),
+            is_deleted: AtomicBool::new(false),
             tail: OnceLock::new(),
             map_users: RwLock::default(),
             readable: end.position.into(),
@@ -185,6 +188,9 @@ impl Segment {
         if let Some(view) = &*read(self.view.lock()) {
             return Ok(Arc::clone(view));
         }
+        if self.is_deleted.load(Ordering::Acquire) {
+            return Err(FileError::io(FileStep::Open, &self.path)(std::io::ErrorKind::NotFound.into()));
+        }
         let file = self.disk.open_read_only(&self.path).map_err(FileError::io(FileStep::Open, &self.path))?;
         let view = file.map(self.map_bytes).map_err(FileError::io(FileStep::Map, &self.path))?;
         {
@@ -206,6 +212,12 @@ impl Segment {
     pub(super) fn unmap(&self) -> bool {
         *write(self.view.lock()) = None;
         read(&self.map_users).iter().all(|users| users.strong_count() == 0)
+    }
+
+    /// Releases the map for good, because the log is deleted. Only the slices that readers hold keep the file then.
+    pub(super) fn note_deletion(&self) {
+        self.is_deleted.store(true, Ordering::Release);
+        self.unmap();
     }
 
     /// Keeps the map permanently, because the file is about to be removed and readers may still need it.

@@ -79,6 +79,28 @@ fn a_new_log_with_the_key_of_a_deleted_one_keeps_its_files() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn the_handle_of_a_stalled_reader_keeps_no_segment_of_a_deleted_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = open(dir.path());
+    let log = large_log(&data);
+    let read = |index| log.read_entries(LogIndex::new(index), LogIndex::new(index + 1), usize::MAX);
+    let mapped = || {
+        let maps = fs::read_to_string("/proc/self/maps").unwrap();
+        maps.lines().filter(|line| line.contains(dir.path().to_str().unwrap()) && line.contains(".segment")).count()
+    };
+    let held = read(0).unwrap();
+    (1..3).for_each(|index| drop(read(index).unwrap()));
+    log.close().unwrap();
+    data.delete_log(KEY).unwrap();
+    assert_eq!(mapped(), 1);
+    drop(held);
+    assert_eq!(mapped(), 0);
+    large_log(&data).close().unwrap();
+    assert!(matches!(read(0), Err(error) if !matches!(error, crate::ReadError::Corrupt(_))));
+}
+
+#[test]
 fn a_start_removes_what_a_crash_has_left() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
