@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import statistics
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,8 +12,8 @@ from typing import NamedTuple
 from . import cells, groups, install, options, perftest, plan, redis, sqs, systems
 from .commands import RunError
 from .driver import Driver
-from .loads import Generator, highwater_queue, wait_until_ready
-from .results import Results
+from .loads import Generator, highwater_bench, highwater_command, highwater_queue, wait_until_ready
+from .results import Figures, Results
 from .rounds import Measure, interleave, together
 from .server import Server
 from .tables import CPU, RATE
@@ -53,6 +54,20 @@ def _grpc(target: Target) -> Measure:
     return partial(highwater_queue, target.arguments.old, target.server, target.scaled(MESSAGES))
 
 
+def _grpc_log(target: Target) -> Measure:
+    client = target.arguments.old
+
+    def produce_and_consume() -> Figures:
+        highwater_command(client, target.server, "topic create log")
+        produced = highwater_bench(client, target.server, f"produce --topic log --count {target.scaled(5 * MESSAGES)}")
+        consumed = highwater_bench(client, target.server, "consume --topic log")
+        highwater_command(client, target.server, "topic delete log --yes")
+        steps = {"produce": produced, "consume": consumed}
+        return {f"{step}.{name}": figures[name] for step, figures in steps.items() for name in (RATE, CPU)}
+
+    return produce_and_consume
+
+
 def _perftest(target: Target) -> Measure:
     program = perftest.PerfTest(install.java_program("perftest", target.arguments.cache).path, seconds=6)
     return partial(program.run, target.server, "quorum", perftest.LOADS["1,000 in flight"])
@@ -90,6 +105,7 @@ LOADS: dict[str, tuple[Callable[[Target], Measure], list[Row]]] = {
     "sqs": (partial(_batches, "sqs"), _phases(sqs.PHASES)),
     "http": (partial(_batches, "http"), _phases(sqs.PHASES)),
     "grpc": (_grpc, BACKLOG),
+    "grpc-log": (_grpc_log, [Row(step, f"{step}.{RATE}", f"{step}.{CPU}") for step in ("produce", "consume")]),
     "amqp": (_amqp, BACKLOG),
     "redis": (_redis, _phases(redis.PHASES)),
     "kafka-produce": (partial(_kafka, "produce"), [Row("16 partitions", RATE, CPU)]),
@@ -129,10 +145,24 @@ def comparison(results: Results) -> str:
             label = f"{load}: {row.label}, {cells.rounds(series.values())}"
             rates.append((label, load, row.rate))
             if row.cpu:
-                unit = "GiB" if row.cpu == CPU else "million messages"
+                unit = "GiB" if row.cpu.endswith(CPU) else "million messages"
                 costs.append((f"{label}, per {unit}", load, row.cpu))
     tables = {"messages/s": rates, "server CPU s": costs}
     return "\n\n".join(cells.comparison(results, title, BINARIES, rows) for title, rows in tables.items() if rows)
+
+
+def paired_comparison(results: Results) -> str:
+    """Return a table of the median over the rounds of the ratio of CPU time, for rounds that ran together."""
+    rows = []
+    for load, series in results.loads.items():
+        if any(one.failures for one in series.values()):
+            continue
+        pairs = list(zip(series[NEW].rounds, series[OLD].rounds, strict=True))
+        for row in LOADS[load][1]:
+            if row.cpu and all(old[row.cpu] for _, old in pairs):
+                ratio = statistics.median(new[row.cpu] / old[row.cpu] for new, old in pairs)
+                rows.append([f"{load}: {row.label}, {cells.rounds(series.values())}", f"{ratio:.2f}"])
+    return cells.table(["server CPU s", "new / old"], rows)
 
 
 def main() -> int:
@@ -144,12 +174,12 @@ def main() -> int:
     add("--nodes", type=options.positive, default=1, help="nodes of each cluster (default: %(default)s)")
     add("--only", choices=LOADS, nargs="+", default=LOADS, help="measure only these loads")
     add("--minutes", type=options.positive, default=2, help="time limit of each load (default: %(default)s)")
-    add("--together", action="store_true", help="load both at the same time, which makes the CPU ratios less noisy")
+    add("--together", action="store_true", help="load both at the same time, and compare only their CPU time")
     arguments, results = parser.parse_args(), Results()
     for load in arguments.only:
         measure(load, arguments, results)
     results.save(arguments.cache / "compare-queues.json")
-    print(comparison(results))
+    print(paired_comparison(results) if arguments.together else comparison(results))
     return int(results.has_failures())
 
 
