@@ -23,7 +23,7 @@ use crate::locks::lock;
 use crate::spare::Spare;
 
 /// Maximum number of slices in one vectored write on Linux.
-const SLICES_PER_WRITE_MAX: usize = 1024;
+pub(crate) const SLICES_PER_WRITE_MAX: usize = 1024;
 /// The unit in which `stat` counts blocks, on every filesystem.
 const STAT_BLOCK_BYTES: u64 = 512;
 /// The permissions of other accounts, which nothing gets: logs hold records, password hashes and the secrets of webhooks.

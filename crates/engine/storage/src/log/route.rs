@@ -53,12 +53,12 @@ impl Inner {
     pub(super) fn wants_pool(&self, writer: &mut Writer, entries: &[NewEntry], bytes: u64, now: Timestamp) -> bool {
         let Some(pool) = &self.flusher.pool else { return false };
         let Some(active) = &writer.active else { return false };
-        // A deferred sync relies on the page cache to survive a kill.
-        if self.options().deferred_sync.is_some() || !active.space.overwrites_in_place {
-            return false;
-        }
         let is_from_leader = entries.iter().any(|entry| entry.expected_base_offset.is_some());
         if !is_from_leader && !pool.options.includes_leaders {
+            return false;
+        }
+        // A deferred sync relies on the page cache to survive a kill.
+        if self.options().deferred_sync.is_some() || !active.space.overwrites_in_place {
             return false;
         }
         if let Some(bytes_min) = pool.options.forced_from_bytes {
@@ -91,7 +91,7 @@ impl Inner {
             return space.file.write_at(append.start, &mut append.slices);
         }
         space.file.append_pooled(PooledAppend {
-            pool: self.flusher.pool.as_ref().filter(|_| wants_pool),
+            pool: if wants_pool { self.flusher.pool.as_ref() } else { None },
             tail: Arc::clone(active.segment.tail.get_or_init(Arc::default)),
             allocated: space.allocated(),
             start: append.start,

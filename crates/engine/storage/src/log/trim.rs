@@ -198,7 +198,9 @@ impl Inner {
         if Arc::strong_count(segment) > 1 {
             segment.outlive_file();
         }
-        if let Some(trash) = self.flusher.trash.as_ref().filter(|_| segment.readable() >= TRASHED_BYTES_MIN) {
+        if let Some(trash) = &self.flusher.trash
+            && segment.readable() >= TRASHED_BYTES_MIN
+        {
             let _otherwise_removed_below = trash.take(&segment.path);
         }
         for path in [segment.path.to_path_buf(), segment.header.number.index_path(&self.dir)] {

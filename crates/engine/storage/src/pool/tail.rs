@@ -66,7 +66,9 @@ impl Tail {
     /// Queues a chunk to be written.
     pub(crate) fn push(&self, chunk: Chunk) {
         let chunks = &mut *lock(&self.0);
-        if let Some(previous) = chunks.list.back().filter(|_| chunks.queued > 0) {
+        if chunks.queued > 0
+            && let Some(previous) = chunks.list.back()
+        {
             assert_eq!(previous.next.position, chunk.first.position, "queued chunks must have no gap");
         }
         chunks.list.push_back(chunk);

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, Weak};
 use bytes::{Bytes, BytesMut};
 
 use super::{SegmentFile, State};
+use crate::disk::os::SLICES_PER_WRITE_MAX;
 use crate::disk::{BLOCK_BYTES, DirectWrite, DiskFile};
 use crate::error::{FileError, FileStep};
 use crate::flush::{Flusher, Shared};
@@ -25,8 +26,6 @@ use crate::poison::Poisoned;
 use crate::pool::{Chunk, Pool, Tail};
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
-/// Linux takes no more parts in one write.
-const PARTS_MAX: usize = 1024;
 
 /// An append to a file that is pooled, or is meant to be.
 pub(crate) struct PooledAppend<'a> {
@@ -88,8 +87,13 @@ impl SegmentFile {
         let written_end = append.start + append.slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
         let end = written_end.next_multiple_of(BLOCK);
         let is_leaving = state.pooled.as_ref().is_some_and(|pooled| pooled.is_leaving);
-        let pool = append.pool.filter(|_| end <= append.allocated && !is_leaving);
-        let buffer = pool.and_then(|pool| pool.take(length(end - start), &append.tail, append.first.position));
+        let mut buffer = None;
+        if let Some(pool) = append.pool
+            && end <= append.allocated
+            && !is_leaving
+        {
+            buffer = pool.take(length(end - start), &append.tail, append.first.position);
+        }
         let mut pooled = match state.pooled.take() {
             Some(pooled) => pooled,
             None if buffer.is_some() => Pooled::begin(&*descriptor, &append)?,
@@ -193,7 +197,7 @@ fn split(write: &DirectWrite, bytes_max: u64) -> Vec<DirectWrite> {
     for part in &write.parts {
         let mut rest: Bytes = part.clone();
         while !rest.is_empty() {
-            if room == 0 || pieces.last().is_some_and(|piece| piece.parts.len() == PARTS_MAX) {
+            if room == 0 || pieces.last().is_some_and(|piece| piece.parts.len() == SLICES_PER_WRITE_MAX) {
                 pieces.push(DirectWrite { file: Arc::clone(&write.file), position, parts: Vec::new() });
                 room = bytes_max;
             }

@@ -56,7 +56,7 @@ impl Machine {
         let open_segments_max = if has_journal { 3 } else { 1 };
         // The pool is so small that it is often full, and that most reads miss it.
         let pool = PoolOptions::forced(16 << 10, 150);
-        let pool = Some(pool).filter(|_| seed >= WITH_POOL);
+        let pool = if seed >= WITH_POOL { Some(pool) } else { None };
         let options = DataDirOptions { starts_flusher: false, open_segments_max, pool, ..DataDirOptions::default() };
         let data_dir = data_dir(Arc::new(disk.clone()), Path::new("/data"), options)?;
         // Direct writes need whole blocks.

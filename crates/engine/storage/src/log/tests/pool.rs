@@ -50,7 +50,9 @@ impl Stream {
     fn append(&self, bytes: usize) -> Arc<AtomicBool> {
         let index = self.log.state().log_end.get();
         let mut record = entry(1, index, EntryKind::Data, batch([(0, value(index, bytes))]));
-        record.expected_base_offset = Offset::new(index).filter(|_| self.is_follower);
+        if self.is_follower {
+            record.expected_base_offset = Offset::new(index);
+        }
         let is_released = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_released);
         let on_durable = Box::new(move |outcome: Result<(), _>| flag.store(outcome.is_ok(), Ordering::SeqCst));
