@@ -254,7 +254,8 @@ const tasks = {
   async "go from a message to its state in every queue"(person) {
     shell("highwater queue set jobs --group archive");
     await person.follow("jobs", "Messages");
-    await person.send("Show", { search: "in 3h" });
+    // On a slow machine, a search stops after one page of messages. The oldest ones are on the first page from the start.
+    await person.send("Show", { search: "in 3h", from: "start" });
     await person.follow("0 / 0");
     await person.reloadsUntil(/archive delayed until .* print cancelled/);
     await person.checkAccessibility();
