@@ -115,8 +115,8 @@ const OF_FRONTS: &[&str] = &[
     "service",
 ];
 
-/// The only files that may contain `unsafe`.
-const UNSAFE_FILES: [&str; 2] = ["crates/engine/storage/src/disk/map.rs", "crates/engine/storage/src/disk/direct.rs"];
+/// The only file that may contain `unsafe`.
+const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/system_calls.rs";
 
 /// The maximum number of lines in a file, without its test module.
 const FILE_LINES_MAX: usize = 500;
@@ -284,14 +284,14 @@ fn no_file_is_long() {
 }
 
 #[test]
-fn unsafe_stands_only_in_the_files_for_system_calls() {
+fn unsafe_stands_in_one_file() {
     for (name, text) in sources() {
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         let has_unsafe = code.into_iter().any(|line| {
             let words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
             !line.contains('"') && words.into_iter().any(|word| word == "unsafe")
         });
-        assert!(!has_unsafe || UNSAFE_FILES.contains(&&*name), "{name} contains `unsafe`; only {UNSAFE_FILES:?} may");
+        assert!(!has_unsafe || name == UNSAFE_FILE, "{name} contains `unsafe`; only {UNSAFE_FILE} may");
     }
 }
 

@@ -22,6 +22,7 @@ pub mod os;
 mod residency;
 pub mod sim;
 mod sync_filesystem;
+mod system_calls;
 #[cfg(test)]
 mod tests;
 
@@ -35,7 +36,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 
-pub use self::map::give_back_free_memory;
+pub use self::system_calls::give_back_free_memory;
 
 /// The unit in which a device reads, and fails to read.
 pub(crate) const BLOCK_BYTES: usize = 4096;

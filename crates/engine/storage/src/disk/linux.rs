@@ -34,7 +34,7 @@ pub(super) fn check_direct_writes(dir: &Path) -> io::Result<()> {
     if !sync_filesystem::is_sound(&File::open(dir)?)? {
         return refuse("they need ext4 or XFS on Linux 5.17 or later");
     }
-    if super::direct::page_bytes() != BLOCK_BYTES {
+    if rustix::param::page_size() != BLOCK_BYTES {
         return refuse("they need memory pages of 4 KiB");
     }
     let huge_pages = fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled");

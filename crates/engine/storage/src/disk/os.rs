@@ -178,7 +178,7 @@ impl Disk for OsDisk {
 
     #[cfg(target_os = "linux")]
     fn prepare_for_direct_writes(&self, memory: &mut [std::mem::MaybeUninit<u8>]) {
-        super::direct::advise_huge_pages(memory);
+        super::system_calls::advise_huge_pages(memory);
     }
 
     #[cfg(target_os = "linux")]
@@ -290,10 +290,10 @@ impl OsFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn write_back(&self, range: Range<u64>, step: map::WriteBack) -> io::Result<()> {
+    fn write_back(&self, range: Range<u64>, step: super::system_calls::WriteBack) -> io::Result<()> {
         // Some sandboxes and filesystems lack the call.
         let lacks_it = [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::InvalidInput];
-        map::write_back(&self.file, range, step)
+        super::system_calls::write_back(&self.file, range, step)
             .or_else(|error| if lacks_it.contains(&error.kind()) { Ok(()) } else { Err(error) })
     }
 
@@ -352,12 +352,12 @@ impl DiskFile for OsFile {
 
     #[cfg(target_os = "linux")]
     fn start_write_back(&self, range: Range<u64>) -> io::Result<()> {
-        self.write_back(range, map::WriteBack::Start)
+        self.write_back(range, super::system_calls::WriteBack::Start)
     }
 
     #[cfg(target_os = "linux")]
     fn await_write_back(&self, range: Range<u64>) -> io::Result<()> {
-        self.write_back(range, map::WriteBack::Await)
+        self.write_back(range, super::system_calls::WriteBack::Await)
     }
 
     fn size(&self) -> io::Result<u64> {

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use memmap2::Mmap;
 
-use super::map::release_pages;
+use super::system_calls::release_pages;
 
 /// Bytes that the kernel maps around a fault of a cached page (`fault_around_bytes`).
 pub(super) const WINDOW_BYTES: usize = 64 * 1024;
