@@ -66,15 +66,15 @@ struct Store {
 
 impl Store {
     fn open(disk: &CachedDisk, path: Path) -> Self {
-        let pool = PoolOptions::forced(2 << 20, LARGE as u64);
-        let pool = Some(pool).filter(|_| matches!(path, Path::Direct | Path::DirectRecycled));
+        let is_direct = matches!(path, Path::Direct | Path::DirectRecycled);
+        let pool = if is_direct { Some(PoolOptions::forced(2 << 20, LARGE as u64)) } else { None };
         let options = DataDirOptions { starts_flusher: false, pool, ..DataDirOptions::default() };
         let data = data_dir(Arc::new(OsDisk::new()), &disk.path().join("store"), options).expect("it opens");
         data.enable_journal(JournalOptions { nonce: 7, file_bytes_max: 4 << 20 }).expect("a journal");
         let deferred = DeferredSync { records_max: u64::MAX, delay_max: std::time::Duration::MAX };
         let options = LogOptions {
             segment_bytes_max: 1 << 20,
-            deferred_sync: Some(deferred).filter(|_| path == Path::Marks),
+            deferred_sync: if path == Path::Marks { Some(deferred) } else { None },
             ..LogOptions::default()
         };
         let open = |number| data.open_log(LogKey::new([1; 16], number), options.clone()).expect("a log opens").0;
@@ -97,8 +97,11 @@ impl Store {
 
     /// Does the work between two steps, which may flush the device.
     fn maintain(&self) {
+        if !matches!(self.path, Path::RecycledSegments | Path::DirectRecycled) {
+            return;
+        }
         let policy = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
-        for log in self.logs.iter().filter(|_| matches!(self.path, Path::RecycledSegments | Path::DirectRecycled)) {
+        for log in &self.logs {
             log.maintain(NOW).expect("maintenance");
             if let Some(boundary) = log.retention_boundary(&policy, NOW, Offset::MAX) {
                 log.purge_through(boundary.id).expect("a purge");

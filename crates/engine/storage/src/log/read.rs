@@ -96,9 +96,13 @@ impl View {
     /// Returns whether reading a segment from an offset on may have to wait for the disk. Does not query the kernel: recent
     /// data that this process wrote is assumed to be in memory.
     fn is_cold(&self, segment: &Arc<Segment>, from: Offset) -> bool {
-        let is_recent = self.segments.iter().rev().take(2).any(|recent| Arc::ptr_eq(recent, segment));
         let is_evicted = segment.evicted().is_some_and(|evicted| from < evicted.offset);
-        !is_recent || from < segment.written_from_offset || is_evicted
+        !self.is_recent(segment) || from < segment.written_from_offset || is_evicted
+    }
+
+    /// Returns whether a segment is one of the two newest, which the page cache is assumed to hold.
+    pub(super) fn is_recent(&self, segment: &Arc<Segment>) -> bool {
+        self.segments.iter().rev().take(2).any(|recent| Arc::ptr_eq(recent, segment))
     }
 }
 
@@ -331,9 +335,10 @@ impl Log {
     /// wait for the disk.
     pub fn is_old(&self, index: LogIndex) -> bool {
         let view = self.inner.view();
-        let Some(place) = view.holder_of_index(index) else { return false };
-        let evicted = view.segments.get(place).and_then(|segment| segment.evicted());
-        place + 2 < view.segments.len() || evicted.is_some_and(|evicted| index < evicted.index)
+        let Some(segment) = view.holder_of_index(index).and_then(|place| view.segments.get(place)) else {
+            return false;
+        };
+        !view.is_recent(segment) || segment.evicted().is_some_and(|evicted| index < evicted.index)
     }
 
     /// Reads the data into memory that a read of `bytes` at `from` will access. Waits for the disk, so it must not run

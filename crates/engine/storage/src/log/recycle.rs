@@ -56,7 +56,11 @@ impl Inner {
         };
         let path = number.segment_path(&self.dir).into();
         let space = Space::recycle(&*self.disk, &self.flusher.open_files, &spare.path, path, &self.options());
-        self.remove_files(&spare);
+        if matches!(space, Ok(Some(_))) {
+            self.remove_file(&spare.header.number.index_path(&self.dir));
+        } else {
+            self.remove_files(&spare);
+        }
         space
     }
 

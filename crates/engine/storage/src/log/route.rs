@@ -43,8 +43,8 @@ pub(super) struct Route {
 impl Inner {
     /// Notes a read that begins in the segment at `place`. Older segments would not be in the page cache either.
     pub(super) fn note_read(&self, view: &View, place: usize, is_before: impl FnOnce(Point) -> bool) {
-        let evicted = view.segments.get(place).and_then(|segment| segment.evicted());
-        if place + 2 >= view.segments.len() && evicted.is_some_and(is_before) {
+        let Some(segment) = view.segments.get(place) else { return };
+        if view.is_recent(segment) && segment.evicted().is_some_and(is_before) {
             self.has_missed_pool.store(true, Ordering::Relaxed);
         }
     }

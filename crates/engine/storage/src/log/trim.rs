@@ -7,6 +7,7 @@
 //! Never: makes a file shorter. A truncation sets an end in the manifest; the next entry goes to a new segment.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use highwater_types::{EntryId, LogIndex, Offset};
@@ -203,10 +204,13 @@ impl Inner {
         {
             let _otherwise_removed_below = trash.take(&segment.path);
         }
-        for path in [segment.path.to_path_buf(), segment.header.number.index_path(&self.dir)] {
-            if let Err(error) = files::remove(&*self.disk, &path) {
-                tracing::warn!(%error, "cannot remove a file that is no longer needed; the next start tries again");
-            }
+        self.remove_file(&segment.path);
+        self.remove_file(&segment.header.number.index_path(&self.dir));
+    }
+
+    pub(super) fn remove_file(&self, path: &Path) {
+        if let Err(error) = files::remove(&*self.disk, path) {
+            tracing::warn!(%error, "cannot remove a file that is no longer needed; the next start tries again");
         }
     }
 }
