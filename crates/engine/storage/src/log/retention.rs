@@ -86,8 +86,10 @@ pub fn segments_to_drop(
 /// once their minimum stay is over.
 pub fn came_too_old(policy: &RetentionPolicy, sealed: &[SealedSegment], now: Timestamp) -> Option<Offset> {
     let age_ms_max = policy.age_ms_max?;
+    // The time of arrival is only an upper bound, so punctual records can seem older than a short retention.
+    let late_ms = age_ms_max.max(STAY_MS_MIN);
     let is_late = |segment: &&SealedSegment| {
-        segment.only_just_came(age_ms_max, now) && segment.arrived_by.ms_since(segment.time()) > age_ms_max
+        segment.only_just_came(age_ms_max, now) && segment.arrived_by.ms_since(segment.time()) > late_ms
     };
     sealed.iter().rev().find(is_late).map(|segment| segment.next_offset)
 }
@@ -134,6 +136,17 @@ mod tests {
         assert_eq!((dropped(1), dropped(STAY_MS_MIN), dropped(STAY_MS_MIN + 1)), (0, 0, 1));
         let told = |after_ms| came_too_old(&policy, &[old, segment(20, 100 * DAY_MS)], came.plus_ms(after_ms));
         assert_eq!((told(1), told(STAY_MS_MIN + 1)), (Offset::new(10), None), "reported before the deletion");
+    }
+
+    #[test]
+    fn a_segment_that_was_sealed_late_is_not_reported_under_a_short_retention() {
+        let policy = RetentionPolicy { age_ms_max: Some(1_000), bytes_max: None };
+        let sealed_at = Timestamp::from_ms(DAY_MS + 5_000);
+        let reported = |newest_ms| {
+            came_too_old(&policy, &[SealedSegment { arrived_by: sealed_at, ..segment(10, newest_ms) }], sealed_at)
+        };
+        assert_eq!(reported(DAY_MS), None);
+        assert_eq!(reported(0), Offset::new(10));
     }
 
     fn dropped(policy: RetentionPolicy, below: u64) -> usize {
