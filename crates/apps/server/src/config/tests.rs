@@ -80,6 +80,12 @@ fn an_unknown_key_is_refused_with_the_known_ones() {
 }
 
 #[test]
+fn an_unknown_choice_is_refused_with_the_known_ones() {
+    let text = message(from_file("[data]\ndirect_writes = 'sometimes'"));
+    assert!(text.contains("sometimes") && text.ends_with("it must be one of followers, all, never"), "{text}");
+}
+
+#[test]
 fn a_variable_that_lacks_an_underscore_is_refused() {
     let environment = vec![("HIGHWATER_GRPC_LISTEN".to_owned(), "127.0.0.1:1".to_owned())];
     let text = message(Config::load(&Sources { environment, ..Sources::default() }));

@@ -1,6 +1,7 @@
 //! The texts and sources of values, for `highwater config` and for errors.
 
 use figment::Figment;
+use figment::error::Kind;
 use figment::value::Value;
 use highwater_notation::url::without_login_and_query;
 use serde::de::DeserializeOwned;
@@ -60,6 +61,9 @@ pub(super) fn value_of<T: DeserializeOwned>(figment: &Figment, key: &str) -> Res
         key: key.to_owned(),
         value: value_text(figment, key),
         source_name: source_text(figment, key),
-        problem: error.kind.to_string(),
+        problem: match error.kind {
+            Kind::UnknownVariant(_, choices) => format!("it must be one of {}", choices.join(", ")),
+            kind => kind.to_string(),
+        },
     })
 }
