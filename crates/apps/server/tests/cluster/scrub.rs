@@ -196,7 +196,7 @@ fn a_damaged_leader_fills_a_replica_that_was_away() {
 /// moves the probes or makes them needless. The scenario then has to pass too, but proves nothing, and is set up again.
 fn with_a_probe_into_damage(scenario: impl AsyncFn(&mut Cluster, &Topic)) {
     run(async {
-        for _ in 0..5 {
+        for _ in 0..15 {
             let (mut cluster, topic) = start(3, "0").await;
             scenario(&mut cluster, &topic).await;
             let was_read = (1..=3)
