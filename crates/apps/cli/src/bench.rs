@@ -137,7 +137,7 @@ async fn measure(
 ) -> Result<BenchReport, CliError> {
     match verb {
         BenchVerb::Produce(args) => signals.interrupt(produce::run(args, client, &queue.topic)).await,
-        BenchVerb::Consume(args) => signals.interrupt(consume::run(args, client, &queue.topic)).await,
+        BenchVerb::Consume(args) => consume::run(args, client, queue, signals).await,
         BenchVerb::Latency(args) => signals.interrupt(latency::run(args, client, &queue.topic)).await,
         BenchVerb::Queue(args) => queue::run(args, client, queue, signals).await,
     }

@@ -11,7 +11,8 @@ use super::schedule::{Schedule, Ticks};
 use super::{CommonArgs, Meter};
 use crate::clock;
 use crate::console::Progress;
-use crate::error::CliError;
+use crate::error::{About as _, CliError};
+use crate::topic::report::record_count;
 
 /// Arguments of `highwater bench produce`.
 #[derive(Debug, Args)]
@@ -34,14 +35,19 @@ pub(super) async fn run(args: &ProduceLoadArgs, client: &Client, topic: &TopicNa
     meter.stop(client, clock::now(), (args.count, bytes), &latencies).await
 }
 
-/// Fills the topic of a run before the measurement. Returns the number of records.
-pub(super) async fn fill(
+/// Fills the topic of a run before the measurement, unless the user has named an existing one. Returns the number of
+/// records to read.
+pub(super) async fn prepare(
     common: &CommonArgs,
     client: &Client,
     topic: &TopicName,
     count: Option<u64>,
 ) -> Result<u64, CliError> {
     const COUNT_DEFAULT: u64 = 1_000_000;
+    if common.topic.is_some() {
+        let found = client.admin().describe_topic(topic.as_str()).await.about(topic)?;
+        return Ok(record_count(&found.topic).min(count.unwrap_or(u64::MAX)));
+    }
     let count = count.unwrap_or(COUNT_DEFAULT);
     send_all(common, client, topic, count, None, &mut Latencies::new()?).await?;
     Ok(count)

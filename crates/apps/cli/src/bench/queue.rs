@@ -12,7 +12,7 @@ use clap::Args;
 use highwater_client::{Client, QueueSettings, QueueStart, SettledMessage, WorkError, WorkerHandle, WorkerStats};
 use tokio::task::JoinSet;
 
-use super::produce::fill;
+use super::produce::prepare;
 use super::report::{BenchReport, Latencies};
 use super::{CommonArgs, Meter};
 use crate::clock;
@@ -20,7 +20,6 @@ use crate::console::Progress;
 use crate::error::{About as _, CliError};
 use crate::queue::QueueName;
 use crate::signals::Signals;
-use crate::topic::report::record_count;
 
 /// How often to check the progress of the workers.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -52,7 +51,7 @@ pub(super) async fn run(
     signals: &mut Signals,
 ) -> Result<BenchReport, CliError> {
     let topic = queue.topic.as_str();
-    let count = signals.interrupt(prepare(args, client, queue)).await?;
+    let count = signals.interrupt(prepare(&args.common, client, &queue.topic, args.count)).await?;
     client.admin().set_queue(topic, &queue.group, QueueSettings::new(), QueueStart::Kept).await.about(queue)?;
     // One client per worker.
     let mut clients = Vec::new();
@@ -63,15 +62,6 @@ pub(super) async fn run(
     let (last_at, latencies) = work(args, queue, clients, count, signals).await?;
     let bytes = count.saturating_mul(args.common.size.0);
     meter.stop(client, last_at, (count, bytes), &latencies).await
-}
-
-/// Produces the messages, unless the user named an existing topic. Returns the number of messages to process.
-async fn prepare(args: &QueueLoadArgs, client: &Client, queue: &QueueName) -> Result<u64, CliError> {
-    if args.common.topic.is_none() {
-        return fill(&args.common, client, &queue.topic, args.count).await;
-    }
-    let found = client.admin().describe_topic(queue.topic.as_str()).await.about(&queue.topic)?;
-    Ok(record_count(&found.topic).min(args.count.unwrap_or(u64::MAX)))
 }
 
 /// Processes all messages. Returns the time of the last ack, and the latencies.

@@ -47,6 +47,16 @@ fn consume_drains_a_topic_that_is_there_and_leaves_it() {
 }
 
 #[test]
+fn consume_in_a_group_reads_all_records_and_leaves_no_group() {
+    let fixture = Fixture::new();
+    figures(&fixture, &["consume", "--in-group", "--size", "100", "--count", "20000", "--partitions", "2"]);
+    fixture.topic("t");
+    fixture.produce("t", &highwater_tests::text(5_000));
+    figures(&fixture, &["consume", "--in-group", "--topic", "t", "--count", "6000"]);
+    assert_eq!(fixture.json(&["group", "list"]), json!([]));
+}
+
+#[test]
 fn queue_gets_every_message_through() {
     let fixture = Fixture::new();
     let figures =
