@@ -88,7 +88,10 @@ pub(super) fn find_steps(
             continue;
         }
         let status = replica.status();
-        let action = membership_action(assignment, &status).or_else(|| {
+        let action = if let Some(action) = membership_action(assignment, &status) {
+            observed.insert(partition, Observation::while_members_change(led.term, assignment));
+            Some(action)
+        } else {
             let better =
                 executor.better_partition_leader(image, partition.topic, assignment, &status, &BTreeSet::new());
             let now = executor.clock.instant();
@@ -97,8 +100,8 @@ pub(super) fn find_steps(
             let is_urgent = observation.is_requested || !may_stay_leader(executor, image, partition.topic, assignment);
             let has_waited = |since: Instant| now.duration_since(since) >= PREFERRED_LEADER_DELAY;
             let is_due = observation.better.is_some_and(|(_, since)| is_urgent || has_waited(since));
-            better.filter(|_| is_due).map(|to| Action::TransferLeadership { to })
-        });
+            if is_due { better.map(|to| Action::TransferLeadership { to }) } else { None }
+        };
         if let Some(action) = action
             && steps.len() < steps_max
             && !busy.contains(&partition)
@@ -132,6 +135,11 @@ fn may_stay_leader(
 }
 
 impl Observation {
+    /// The leader that a move names takes over as soon as the move is done.
+    fn while_members_change(term: Term, assignment: &Assignment) -> Self {
+        Self { term, generation: assignment.generation, is_requested: assignment.is_moving(), better: None }
+    }
+
     fn next(before: Option<Self>, term: Term, generation: u32, better: Option<NodeId>, now: Instant) -> Self {
         let has_changed = before.is_some_and(|before| before.generation != generation);
         let before = before.filter(|before| before.term == term);
@@ -140,5 +148,23 @@ impl Observation {
         let better = better.map(|node| since.unwrap_or((node, now)));
         // Once the right node leads, the next change of leaders is not an operator's request.
         Self { term, generation, is_requested: is_requested && better.is_some(), better }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_that_a_move_names_is_not_delayed_but_one_that_returns_is() {
+        let nodes = |numbers: [u64; 3]| numbers.map(NodeId::new).to_vec();
+        let is_requested_after = |assignment: &Assignment| {
+            let before = Observation::while_members_change(Term::new(1), assignment);
+            let now = crate::clock::Clock::system().instant();
+            Observation::next(Some(before), Term::new(1), assignment.generation, Some(NodeId::new(4)), now).is_requested
+        };
+        let moving = Assignment { target: Some(nodes([4, 1, 2])), ..Assignment::new(nodes([1, 2, 3])) };
+        assert!(is_requested_after(&moving));
+        assert!(!is_requested_after(&Assignment::new(nodes([4, 1, 2]))));
     }
 }
