@@ -801,6 +801,9 @@ pub struct PeerDescription {
     /// It lacks a part of a damaged segment of the leader.
     #[prost(bool, tag = "6")]
     pub waits_for_repair: bool,
+    /// It lacks many committed bytes, however few entries those are. An older leader never says so.
+    #[prost(bool, tag = "7")]
+    pub is_far_behind: bool,
 }
 /// A node that stops asks the others to record what their queues have delivered. An older node answers with an error, which is
 /// ignored.

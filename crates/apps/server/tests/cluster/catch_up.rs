@@ -1,22 +1,32 @@
 //! A replica that is far behind catches up at a limited rate, and delays no producer.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::harness::{Cluster, TIMEOUT, Wire, run};
+use highwater_client::{Problem, RequestError};
+use highwater_metadata::Topic;
+
+use super::harness::{Cluster, TIMEOUT, Wire, run, until};
 
 const MIB: usize = 1 << 20;
+
+/// Starts three nodes with this limit, and kills a follower of their topic. Also returns the number of that node.
+async fn without_a_follower(rate: &str) -> (Cluster, Arc<Topic>, usize) {
+    let mut cluster = Cluster::of(3, Wire::Memory);
+    cluster.set("limits.catch_up_bytes_per_second", rate);
+    cluster.start_all().await;
+    let topic = cluster.create_topic("orders", 1, 3).await;
+    cluster.append(&topic, 0, b"before").await;
+    let leader = cluster.leader(&topic, 0).await;
+    let away = cluster.running().into_iter().find(|number| *number != leader).unwrap();
+    cluster.kill(away).await;
+    (cluster, topic, away)
+}
 
 #[test]
 fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
     run(async {
-        let mut cluster = Cluster::of(3, Wire::Memory);
-        cluster.set("limits.catch_up_bytes_per_second", "8MiB");
-        cluster.start_all().await;
-        let topic = cluster.create_topic("orders", 1, 3).await;
-        cluster.append(&topic, 0, b"before").await;
-        let leader = cluster.leader(&topic, 0).await;
-        let away = cluster.running().into_iter().find(|number| *number != leader).unwrap();
-        cluster.kill(away).await;
+        let (mut cluster, topic, away) = without_a_follower("8MiB").await;
         let large = vec![7; MIB];
         let mut end = None;
         for _ in 0..32 {
@@ -38,5 +48,36 @@ fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
         assert!(began.elapsed() >= Duration::from_millis(1_850), "{:?}", began.elapsed());
         assert!(acknowledged > 20, "{acknowledged} records while it was filled");
         cluster.stop_and_compare(&topic, 0).await;
+    });
+}
+
+#[test]
+fn a_replica_that_lacks_few_but_large_entries_is_not_in_sync_and_no_other_node_may_stop() {
+    run(async {
+        let (mut cluster, topic, away) = without_a_follower("1MiB").await;
+        let large = vec![7; MIB];
+        for _ in 0..80 {
+            cluster.append(&topic, 0, &large).await;
+        }
+        cluster.start_one(away).await.unwrap();
+        let log_end = || cluster.handle(away, &topic, 0).map(|handle| handle.watermarks().log_end.get());
+        until("the replica answers its leader", async || log_end() > Some(10)).await;
+
+        let admin = cluster.client().await.admin();
+        let node_of = |number| cluster.handle(number, &topic, 0).unwrap().replica().node();
+        let other = cluster.running().into_iter().find(|number| *number != away).unwrap();
+        let says = |health: Result<Vec<Problem>, RequestError>, words: &str| format!("{health:?}").contains(words);
+        until("no other node may stop", async || {
+            says(admin.cluster_health_without(node_of(other)).await, "'orders' would have 1 of 3 replicas in sync")
+        })
+        .await;
+        until("health warns", async || says(admin.cluster_health().await, "2 of 3 replicas in sync")).await;
+        until("the description agrees", async || {
+            let described = admin.describe_topic("orders").await.unwrap().topic;
+            let mut replicas = described.partitions[0].replica_status.iter();
+            replicas.any(|status| status.node == node_of(away) && status.is_in_sync == Some(false))
+        })
+        .await;
+        cluster.kill_all().await;
     });
 }

@@ -274,6 +274,12 @@ impl Cluster {
         }
     }
 
+    pub(crate) async fn kill_all(&mut self) {
+        for number in self.running() {
+            self.kill(number).await;
+        }
+    }
+
     /// Shuts all running nodes down in order.
     pub(crate) async fn stop_all(&mut self) {
         for number in self.running() {

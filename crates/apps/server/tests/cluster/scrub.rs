@@ -73,12 +73,6 @@ fn damage(cluster: &Cluster, number: usize, topic: &Topic, byte: u8) {
 }
 
 /// Saves the seconds for which the last node of an orderly stop looks for a successor.
-async fn kill_all(cluster: &mut Cluster) {
-    for number in cluster.running() {
-        cluster.kill(number).await;
-    }
-}
-
 fn counts(cluster: &Cluster, number: usize) -> ScrubCounts {
     *cluster.server(number).node().scrub_counts().borrow()
 }
@@ -109,7 +103,7 @@ fn three_damaged_replicas_keep_serving_and_are_repaired_once_each_record_has_an_
         assert!((1..=3).all(|number| !cluster.data_dir(number).join("quarantine").exists()));
         let metrics = super::http::http(&cluster, 1).get("/metrics").await;
         assert!(metrics.text.contains("highwater_segments_repaired_total 1"));
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
         let repaired = |number| {
             cluster.entries_on_disk(number, &topic, 0).into_iter().filter(|entry| entry.1 < 7).collect::<Vec<_>>()
         };
@@ -131,7 +125,7 @@ fn without_the_check_a_reader_of_damaged_records_waits_for_their_repair() {
         cluster.until_caught_up(&topic, 0).await;
         assert!(cluster.read_all(&topic, 0).await == values());
         assert!((1..=3).all(|number| counts(&cluster, number).checked_bytes == 0));
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
     });
 }
 
@@ -147,7 +141,7 @@ fn a_lookup_by_time_has_damage_repaired_that_came_after_the_records_were_read() 
         let found = cluster.client().await.admin().lookup_offsets("orders", &first).await.unwrap();
         assert_eq!(found[0].offset.get(), 0);
         until("it is repaired", async || counts(&cluster, leader).repaired == 1).await;
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
     });
 }
 
@@ -171,7 +165,7 @@ fn the_check_keeps_its_rate_and_damage_in_the_only_copy_is_reported_also_after_a
         assert!(matches!(counts(&cluster, 1), ScrubCounts { checked_bytes: 0, completed: Some(_), .. }));
         cluster.client().await.admin().delete_topic("orders").await.unwrap();
         until_health(&cluster, "there is no other replica", false).await;
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
     });
 }
 
@@ -188,7 +182,7 @@ fn a_damaged_leader_fills_a_replica_that_was_away() {
         cluster.start_all().await;
         until_filled(&cluster, &topic).await;
         assert!(cluster.read_all(&topic, 0).await == values());
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
     });
 }
 
@@ -204,9 +198,9 @@ fn with_a_probe_into_damage(scenario: impl AsyncFn(&mut Cluster, &Topic)) {
                 .any(|handle| !handle.replica().log().damaged_segments().is_empty());
             if was_read {
                 until_health(&cluster, "has sent an intact copy", true).await;
-                return kill_all(&mut cluster).await;
+                return cluster.kill_all().await;
             }
-            kill_all(&mut cluster).await;
+            cluster.kill_all().await;
         }
         panic!("no probe has read the damaged entry");
     });
@@ -272,6 +266,6 @@ fn an_only_replica_is_not_copied_while_it_is_damaged() {
             cluster.start_one(only).await.unwrap();
         }
         assert!(!cluster.data_dir(only).join("quarantine").exists());
-        kill_all(&mut cluster).await;
+        cluster.kill_all().await;
     });
 }

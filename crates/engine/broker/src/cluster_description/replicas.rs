@@ -8,11 +8,6 @@ use highwater_types::{LeaderEpoch, LogIndex, NodeId, Offset, OffsetRange, Term, 
 use crate::partition::RemotePart;
 use crate::raft::{Members, PeerProgress};
 
-/// The number of entries that a replica in sync may lack. Under load, some are always in flight.
-const IN_SYNC_ENTRIES: u64 = 256;
-/// The silence after which a replica is not in sync.
-const IN_SYNC_SILENCE_MS: u64 = 3_000;
-
 /// The report of a node about one of its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaReport {
@@ -142,10 +137,9 @@ impl Replicas {
             health.is_in_sync = Some(false);
             return health;
         };
-        let lag = progress.lag_behind(report.last_index);
-        let is_heard = progress.heard_ms.is_some_and(|ms| ms <= IN_SYNC_SILENCE_MS);
-        health.lag_entries = lag;
-        health.is_in_sync = Some(is_heard && lag.is_some_and(|lag| lag <= IN_SYNC_ENTRIES));
+        let following = progress.following(report.last_index);
+        health.lag_entries = following.lag;
+        health.is_in_sync = Some(following.is_in_sync());
         health
     }
 }
@@ -189,6 +183,7 @@ mod tests {
     fn of_leader(end: u64, peers: &[(u64, u64, u64)]) -> ReplicaReport {
         let peers = peers.iter().map(|(number, matched, heard_ms)| PeerProgress {
             waits_for_repair: false,
+            is_far_behind: false,
             node: node(*number),
             is_voter: true,
             matched: Some(LogIndex::new(*matched)),

@@ -88,6 +88,7 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         is_voter: peer.is_voter,
         matched: peer.matched_index.map(LogIndex::new),
         waits_for_repair: peer.waits_for_repair,
+        is_far_behind: peer.is_far_behind,
         heard_ms: peer.heard_ms,
     };
     let incoming = &described.incoming;

@@ -24,6 +24,7 @@ use self::Severity::{Critical, Notice, Warning};
 use super::METADATA_LOG;
 use crate::disk_gate::DiskGate;
 use crate::partition::log_key;
+use crate::raft::Following;
 
 pub use self::links::Links;
 pub use self::moves::MoveAges;
@@ -32,12 +33,6 @@ pub use self::racks::problems_of_racks;
 pub(crate) use self::reported::{NodeProblem, has_stopped_for_good};
 pub use self::risks::{risks, risks_without};
 pub use self::stop::problems_without;
-
-/// The number of entries that a replica in sync may lack.
-const IN_SYNC_ENTRIES: u64 = 1_024;
-
-/// The maximum time since a replica in sync last answered its leader, in milliseconds.
-const IN_SYNC_MS: u64 = 3_000;
 
 /// The time at the same step after which a move is stuck, unless a replica is still being filled.
 const MOVE_AGE_MAX: Duration = Duration::from_secs(60);
@@ -319,7 +314,7 @@ impl<'a> Checks<'a> {
         };
         let in_sync = |node: &NodeId| {
             let peer = leader.peers.iter().find(|peer| peer.node == node.get());
-            peer.is_some_and(|peer| !is_silent(peer) && !lags(peer))
+            peer.is_some_and(|peer| following(peer).is_in_sync())
         };
         let behind: Vec<&NodeId> = replicas.iter().filter(|other| **other != node && !in_sync(other)).collect();
         if !behind.is_empty() {
@@ -383,7 +378,11 @@ impl<'a> Checks<'a> {
                               cancels a move that adds replicas";
                 self.note(Warning, "move-stuck", text, advice);
             }
-            None => self.note(Notice, "moving", format!("{name} is moving: {assignment}"), "wait until it is done"),
+            None => {
+                let advice = "wait until it is done; if the lag in `highwater topic describe` does not fall, raise \
+                              limits.catch_up_bytes_per_second";
+                self.note(Notice, "moving", format!("{name} is moving: {assignment}"), advice);
+            }
         }
     }
 
@@ -401,27 +400,25 @@ fn stall_reason(assignment: &Assignment, leader: &ReplicaDescription) -> Option<
     for node in assignment.added() {
         match leader.peers.iter().find(|peer| peer.node == node.get()) {
             None => return Some(format!("its leader has not started replicating to node {node}")),
-            Some(peer) if is_silent(peer) => return Some(format!("node {node} does not answer its leader")),
+            Some(peer) if following(peer).is_silent() => {
+                return Some(format!("node {node} does not answer its leader"));
+            }
             Some(peer) if peer.waits_for_repair => {
                 return Some(format!("node {node} waits for the repair of a damaged segment of its leader"));
             }
-            Some(peer) if lags(peer) => return None,
+            Some(peer) if following(peer).lags() => return None,
             Some(_) => {}
         }
     }
     let stays = |peer: &&PeerDescription| assignment.target_replicas().contains(&NodeId::new(peer.node));
-    if let Some(peer) = leader.peers.iter().filter(stays).find(|peer| lags(peer)) {
+    if let Some(peer) = leader.peers.iter().filter(stays).find(|peer| following(peer).lags()) {
         return Some(format!("node {} is to keep its replica, and is not in sync", peer.node));
     }
     Some("the new replicas have caught up, but the membership has not changed yet".to_owned())
 }
 
-fn is_silent(peer: &PeerDescription) -> bool {
-    peer.heard_ms.is_none_or(|heard| heard > IN_SYNC_MS)
-}
-
-fn lags(peer: &PeerDescription) -> bool {
-    peer.lag.is_none_or(|lag| lag > IN_SYNC_ENTRIES)
+const fn following(peer: &PeerDescription) -> Following {
+    Following { lag: peer.lag, is_far_behind: peer.is_far_behind, heard_ms: peer.heard_ms }
 }
 
 /// Returns the ids of nodes for a message.

@@ -153,6 +153,7 @@ fn describe_peer(status: &ReplicaStatus, peer: &PeerProgress) -> PeerDescription
         lag: status.lag_of(peer),
         heard_ms: peer.heard_ms,
         waits_for_repair: peer.waits_for_repair,
+        is_far_behind: peer.is_far_behind,
     }
 }
 

@@ -41,7 +41,7 @@ use crate::disk_gate::DiskGate;
 use crate::pace::{Pace, calm_pause};
 use crate::peer::Peers;
 use crate::planted::{Bug, is_planted};
-use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};
+use crate::raft::{MembershipError, PeerProgress, Replica, ReplicaStatus, TransferError};
 use crate::router::{Open, PartitionTable};
 
 use disk_space::DiskSpace;
@@ -62,12 +62,6 @@ const STEPS_MAX: usize = 8;
 
 /// The maximum number of concurrent hand-overs when the node stops.
 const HAND_OVERS_MAX: usize = 32;
-
-/// The number of entries that a replica in sync may lack.
-const IN_SYNC_ENTRIES: u64 = 1_024;
-
-/// The maximum time since a replica in sync last answered, in milliseconds.
-const IN_SYNC_MS: u64 = 2_000;
 
 /// Carries out reassignments of the partitions that this node leads.
 #[derive(Debug)]
@@ -303,13 +297,9 @@ async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<bo
     replica.change_members(&target).await.map(|()| true)
 }
 
-/// Returns the voters that lack few entries and answered recently, without the leader itself.
+/// Returns the voters that are in sync, without the leader itself.
 fn in_sync(status: &ReplicaStatus) -> BTreeSet<NodeId> {
-    let is_in_sync = |peer: &&crate::raft::PeerProgress| {
-        peer.is_voter
-            && status.lag_of(peer).is_some_and(|lag| lag <= IN_SYNC_ENTRIES)
-            && peer.heard_ms.is_some_and(|heard| heard <= IN_SYNC_MS)
-    };
+    let is_in_sync = |peer: &&PeerProgress| peer.is_voter && peer.following(status.last_index).is_in_sync();
     status.peers.iter().filter(is_in_sync).map(|peer| peer.node).collect()
 }
 

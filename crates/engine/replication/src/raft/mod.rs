@@ -13,7 +13,7 @@
 //! | files | |
 //! |---|---|
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
-//! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor`, `elections` | further operations on a replica |
+//! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `in_sync`, `supervisor`, `elections` | further operations on a replica |
 //! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
 //! | `core_handle`, `core_store`, `inherited` | what one core sees of the requests and the log |
 //! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `frozen_state`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
@@ -45,6 +45,7 @@ mod follower_reads;
 mod frozen_state;
 mod full_disk;
 mod in_flight;
+mod in_sync;
 mod inbox;
 mod incoming_snapshot;
 mod inherited;
@@ -88,6 +89,7 @@ pub use checkpoint::CheckpointError;
 pub use codec::{DecodeError, term_of_vote, vote_in};
 pub use frozen_state::FrozenState;
 pub use in_flight::InFlightProposals;
+pub use in_sync::{Following, IN_SYNC_ENTRIES};
 pub use leadership_transfer::TransferError;
 pub use membership::MembershipError;
 pub use network::PeerNetwork;

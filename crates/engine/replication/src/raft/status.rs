@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use highwater_types::{LogIndex, NodeId};
 
+use super::in_sync::Following;
 use super::replica::Replica;
-use super::replica_timer::ReplicaTimer;
 use super::supervisor::Leadership;
 use super::types::StoredMembership;
 use super::view::{PeerView, View};
@@ -35,6 +35,8 @@ pub struct PeerProgress {
     pub matched: Option<LogIndex>,
     /// Set if it lacks a part of a damaged segment of the leader. It is then not in sync, however few entries it lacks.
     pub waits_for_repair: bool,
+    /// Set if it lacks many committed bytes, and has not had all of them for seconds.
+    pub is_far_behind: bool,
     /// The time since its last answer, in milliseconds; `None` before the first one.
     pub heard_ms: Option<u64>,
 }
@@ -91,6 +93,11 @@ impl PeerProgress {
         let matched = self.matched.filter(|_| !self.waits_for_repair)?;
         Some(last.unwrap_or_default().get().saturating_sub(matched.get()))
     }
+
+    /// Returns how closely it follows a log that ends at `last`.
+    pub fn following(&self, last: Option<LogIndex>) -> Following {
+        Following { lag: self.lag_behind(last), is_far_behind: self.is_far_behind, heard_ms: self.heard_ms }
+    }
 }
 
 impl ReplicaStatus {
@@ -121,7 +128,7 @@ impl Replica {
         let view = self.raft_group().view.get();
         let slowest = view.peers.iter().filter_map(|peer| Some(peer.matched?.index)).min();
         let damaged_through = slowest.and_then(|slowest| self.end_of_damage(slowest));
-        let of_peer = |peer| progress(peer, &view, &self.raft_group().timer, damaged_through);
+        let of_peer = |peer| self.progress(peer, &view, damaged_through);
         ReplicaStatus {
             group: self.group().to_owned(),
             leadership: self.current_leadership(),
@@ -132,6 +139,22 @@ impl Replica {
             applied_index: view.applied.map(|id| id.index),
             is_recovering: self.is_recovering(),
             peers: view.peers.iter().map(of_peer).collect(),
+        }
+    }
+
+    fn progress(&self, peer: &PeerView, view: &View, damaged_through: Option<LogIndex>) -> PeerProgress {
+        let timer = &self.raft_group().timer;
+        let now = timer.now();
+        // The last answer to an append or to a coalesced heartbeat, whichever is newer.
+        let heard_at = peer.heard_at.max(timer.lock().agreed_at(peer.node));
+        let matched = peer.matched.map(|id| id.index);
+        PeerProgress {
+            node: peer.node,
+            is_voter: view.is_voter(peer.node),
+            matched,
+            waits_for_repair: matched.is_some() && matched < damaged_through,
+            is_far_behind: self.is_far_behind(peer, view, now),
+            heard_ms: heard_at.and_then(|at| u64::try_from(now.duration_since(at).as_millis()).ok()),
         }
     }
 
@@ -161,18 +184,4 @@ impl Replica {
     pub fn is_steady(&self) -> bool {
         self.raft_group().view.is_steady()
     }
-}
-
-fn progress(
-    &PeerView { node, matched, heard_at, .. }: &PeerView,
-    view: &View,
-    timer: &ReplicaTimer,
-    damaged_through: Option<LogIndex>,
-) -> PeerProgress {
-    // The last answer to an append or to a coalesced heartbeat, whichever is newer.
-    let heard_at = heard_at.max(timer.lock().agreed_at(node));
-    let heard_ms = heard_at.and_then(|at| u64::try_from(timer.now().duration_since(at).as_millis()).ok());
-    let matched = matched.map(|id| id.index);
-    let waits_for_repair = matched.is_some() && matched < damaged_through;
-    PeerProgress { node, is_voter: view.is_voter(node), matched, waits_for_repair, heard_ms }
 }

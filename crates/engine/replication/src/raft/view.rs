@@ -48,7 +48,7 @@ pub(super) struct PeerView {
     pub(super) matched: Option<EntryId>,
     /// When the last request was sent that it has answered.
     pub(super) heard_at: Option<Instant>,
-    /// The same for a request that left it with all committed entries. Only the steady state knows this.
+    /// The same for a request that left it with all committed entries. Only the steady state advances it.
     pub(super) caught_up_at: Option<Instant>,
 }
 
@@ -115,6 +115,7 @@ impl View {
                 peer.matched = peer.matched.max(known.matched);
             }
             peer.heard_at = peer.heard_at.max(known.heard_at);
+            peer.caught_up_at = known.caught_up_at;
         }
     }
 }

@@ -323,6 +323,27 @@ impl Log {
         segments.take_while(|segment| segment.header.base_offset < range.end).map(within).sum()
     }
 
+    /// Returns about how many bytes the entries from one index to below another take. Never waits for the disk: a segment
+    /// whose index is not in memory counts as a whole.
+    pub fn bytes_of_entries(&self, from: LogIndex, below: LogIndex) -> u64 {
+        let view = self.inner.view();
+        let segments = view.from(view.holder_of_index(from).unwrap_or(0));
+        let within = |segment: &Arc<Segment>| {
+            let end = segment.end();
+            let position = |index: LogIndex| {
+                if index > end.last.index {
+                    return Some(end.position);
+                }
+                if !segment.has_index() {
+                    return None;
+                }
+                segment.find(|point| point.index <= index).ok().map(|point| point.position)
+            };
+            position(below).unwrap_or(end.position).saturating_sub(position(from).unwrap_or(segment.first_position))
+        };
+        segments.take_while(|segment| segment.header.base_index < below).map(within).sum()
+    }
+
     /// Returns whether a read at `from` may have to wait for the disk. Only records in the two newest segments count as
     /// warm, and only if this process wrote them and they have not left the pool.
     pub fn is_cold(&self, from: Offset) -> bool {

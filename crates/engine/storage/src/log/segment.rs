@@ -229,7 +229,7 @@ impl Segment {
 
     /// Returns the last known start of a frame for which `at_or_before` is true; the first frame if there is none.
     pub(super) fn find(&self, at_or_before: impl Fn(&Point) -> bool) -> Result<Point, ReadError> {
-        if read(self.index.lock()).is_none() {
+        if !self.has_index() {
             self.load_index()?;
         }
         let indexed = read(self.index.lock()).as_ref().and_then(|index| index.last_where(&at_or_before));
@@ -239,6 +239,11 @@ impl Segment {
         let end = self.readable();
         let recent = tail.find(|point| point.position <= end && at_or_before(point));
         Ok(recent.filter(|recent| recent.position > indexed.position).unwrap_or(indexed))
+    }
+
+    /// Returns whether [`Segment::find`] answers without reading from the disk.
+    pub(super) fn has_index(&self) -> bool {
+        read(self.index.lock()).is_some()
     }
 
     /// Returns where the frames from a published position on are.

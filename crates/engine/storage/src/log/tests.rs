@@ -19,6 +19,7 @@ mod recycle;
 mod release;
 mod repair;
 mod rewrite;
+mod sizes;
 mod threads;
 
 use super::{LogOptions, conformance};

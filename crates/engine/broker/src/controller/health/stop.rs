@@ -8,7 +8,7 @@ use highwater_metadata::MetadataImage;
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
-use super::{Checks, Critical, METADATA_LOG, NodeReport, Problem, has_stopped_for_good, is_silent, lags, log_key};
+use super::{Checks, Critical, METADATA_LOG, NodeReport, Problem, following, has_stopped_for_good, log_key};
 
 /// The number of voters from which on a group can go on without one of them.
 const VOTERS_MIN: usize = 3;
@@ -52,7 +52,7 @@ impl Checks<'_> {
             self.replicas(key).into_iter().filter(|(_, of)| of.is_recovering).map(|(on, _)| on.get()).collect();
         let is_in_sync = |voter: &u64| {
             let peer = seen.peers.iter().find(|peer| peer.node == *voter);
-            *voter == leader.get() || peer.is_some_and(|peer| !is_silent(peer) && !lags(peer))
+            *voter == leader.get() || peer.is_some_and(|peer| following(peer).is_in_sync())
         };
         let left = voters.iter().filter(|voter| **voter != node.get() && !recovering.contains(voter));
         let left = left.filter(|voter| is_in_sync(voter) && self.stays(NodeId::new(**voter))).count();

@@ -4,6 +4,7 @@ use highwater_metadata::{MetadataRecord, NodeRegistration, Topic, TopicSettings}
 use highwater_types::{NodeUuid, PartitionId, Timestamp, TopicId, TopicName, TopicPartition};
 
 use super::*;
+use crate::raft::IN_SYNC_ENTRIES;
 
 const TOPIC: [u8; 16] = [7; 16];
 
@@ -43,6 +44,7 @@ fn replica(key: LogKey, on: u64) -> ReplicaDescription {
         lag: Some(0),
         heard_ms: Some(100),
         waits_for_repair: false,
+        is_far_behind: false,
     };
     ReplicaDescription {
         key: bytes::Bytes::copy_from_slice(&key.to_bytes()),
