@@ -64,5 +64,22 @@ def highwater_queue(binary: Path, server: Server, count: int) -> Figures:
     return {**worked, "published_per_s": published["records_per_s"]}
 
 
+def highwater_main_use(binary: Path, server: Server, count: int) -> Figures:
+    """Write a replicated topic with the Rust client, read it in a group, and replay it. Name figures as STEP.FIGURE."""
+    topic = f"main-use-{time.time_ns()}"
+    steps = {
+        "produce": f"produce --in-flight {plan.MAIN_USE_IN_FLIGHT}",
+        "consume": "consume --in-group",
+        "replay": "consume",
+    }
+    highwater_command(binary, server, f"topic create {topic} --partitions {plan.MAIN_USE_PARTITIONS} --replicas 3")
+    figures: Figures = {}
+    for step, arguments in steps.items():
+        measured = highwater_bench(binary, server, f"{arguments} --topic {topic} --count {count}")
+        figures |= {f"{step}.{name}": value for name, value in measured.items()}
+    highwater_command(binary, server, f"topic delete {topic} --yes")
+    return figures
+
+
 def _figures(printed: str) -> Figures:
     return {name: float(value) for name, value in json.loads(printed).items() if value is not None}

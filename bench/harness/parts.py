@@ -10,7 +10,7 @@ from pathlib import Path
 from . import disk, plan, systems
 from .commands import RunError, log
 from .install import Installed
-from .loads import Generator, highwater_queue
+from .loads import Generator, highwater_main_use, highwater_queue
 from .results import Figures, Results
 from .rounds import Measure, interleave
 from .scale import Scale
@@ -36,6 +36,7 @@ class Parts:
     results: Results
     idle_partitions: int = plan.IDLE_PARTITIONS
     idle_seconds: float = 20
+    main_use_records: int = plan.MAIN_USE_RECORDS
 
     def start(self, deadline: float) -> None:
         """Measure the time from starting a server to its first acknowledgement, and its memory after that."""
@@ -61,10 +62,11 @@ class Parts:
             self._measure_logs(servers, plan.MANY_PARTITIONS, deadline)
 
     def three_nodes(self, deadline: float) -> None:
-        """Measure the loads over Kafka's protocol on three nodes."""
+        """Measure the main use, and the loads over Kafka's protocol, on three nodes."""
         reserved = THREE_NODES_MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
         with self._running(3, plan.HIGHWATER, plan.KAFKA) as servers:
             self._warm_up(servers.get(plan.KAFKA), plan.THREE_NODES_WARM_UP)
+            self._measure_main_use(servers, deadline - reserved)
             self._measure_logs(servers, plan.THREE_NODES, deadline - reserved)
             self._measure_logs(servers, plan.THREE_NODES_MANY_PARTITIONS, deadline)
 
@@ -85,6 +87,18 @@ class Parts:
                 self.results.series(plan.SCALE_IDLE, name).rounds.append(figures)
             interleave(scale.loads(), self.results, self.rounds, deadline)
             interleave(scale.restarts(), self.results, self.rounds, deadline)
+
+    def _measure_main_use(self, servers: Mapping[str, Server | RunError], deadline: float) -> None:
+        options = f"-replicas 3 -partitions {plan.MAIN_USE_PARTITIONS} -in-flight {plan.MAIN_USE_IN_FLIGHT}"
+        options += f" -count {self.main_use_records}"
+        cases: dict[str, Measure] = {}
+        for name in (plan.HIGHWATER, plan.KAFKA, plan.KAFKA_SYNCED):
+            server, setting = plan.LOG_SYSTEMS[name]
+            if server in servers:
+                cases[name] = self._load(servers[server], "main-use", f"{options} {setting}")
+        if isinstance(highwater := servers[plan.HIGHWATER], Server):
+            cases[plan.HIGHWATER] = partial(highwater_main_use, self.binary, highwater, self.main_use_records)
+        interleave({plan.MAIN_USE: cases}, self.results, self.rounds, deadline)
 
     def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
         cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}

@@ -51,7 +51,7 @@ def prepare(arguments: argparse.Namespace) -> Parts:
     binary = arguments.binary or build_release()
     results = Results(skipped=skipped)
     if arguments.smoke:
-        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 110, 1)
+        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 110, 1, 2000)
     generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=100_000 * arguments.seconds)
     return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=15, results=results)
 

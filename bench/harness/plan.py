@@ -26,16 +26,16 @@ LogLoads = dict[str, tuple[str, str, tuple[str, ...]]]
 ONE_NODE: LogLoads = {
     "produce-1": ("produce", "-partitions 1", _ALL),
     "produce-16": ("produce", "-partitions 16", _THREE),
-    "produce-100": ("produce", "-partitions 100", _THREE),
+    "produce-100": ("produce", "-partitions 100", _ALL),
     "waiting": ("produce", "-partitions 12 -clients 200 -in-flight 1 -linger 0", _ALL),
-    "latency": ("produce", "-partitions 100 -clients 4 -rate 5000", _THREE),
+    "latency": ("produce", "-partitions 100 -clients 4 -rate 5000", _ALL),
     "consume": ("consume", "-partitions 16", DEFAULTS),
 }
 # The partitions of the loads whose records are synced in their segments, and not through the journal.
 DISK_LOADS = {"produce-1": 1, "produce-16": 16, "produce-100": 100}
 # These topics take longer to create than to measure, so they are kept for all rounds. They come after the other loads,
 # which then do not run beside thousands of idle partitions.
-MANY_PARTITIONS: LogLoads = {"produce-1000": ("produce", "-partitions 1000 -keep", _THREE)}
+MANY_PARTITIONS: LogLoads = {"produce-1000": ("produce", "-partitions 1000 -keep", _ALL)}
 THREE_NODES: LogLoads = {
     "replicated-16": ("produce", "-replicas 3 -partitions 16", DEFAULTS),
     "replicated-100": ("produce", "-replicas 3 -partitions 100", DEFAULTS),
@@ -53,7 +53,14 @@ THREE_NODES_WARM_UP = [
     ("produce", "-replicas 3 -partitions 16 -clients 50 -in-flight 1 -linger 0"),
     ("produce", "-replicas 3 -partitions 100 -clients 4 -rate 1000"),
     ("produce", "-replicas 3 -partitions 100"),
+    ("consume", "-replicas 3 -partitions 6"),
 ]
+
+# Highwater gets this load from its Rust client, and Kafka from franz-go.
+MAIN_USE = "main-use"
+MAIN_USE_PARTITIONS = 6
+MAIN_USE_IN_FLIGHT = 20_000
+MAIN_USE_RECORDS = 1_000_000
 
 QUEUE = "queue"
 QUEUE_WORKERS = 8

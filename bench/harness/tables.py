@@ -15,6 +15,11 @@ RATIO = "ratio"
 # A row is a label, a load, and one figure of that load.
 Row = tuple[str, str, str]
 
+MAIN_USE: list[Row] = [
+    ("produce", plan.MAIN_USE, f"produce.{RATE}"),
+    ("consume in a group", plan.MAIN_USE, f"consume.{RATE}"),
+    ("replay", plan.MAIN_USE, f"replay.{RATE}"),
+]
 THROUGHPUT: list[Row] = [
     ("produce, 1 partition", "produce-1", RATE),
     ("produce, 16 partitions", "produce-16", RATE),
@@ -51,10 +56,11 @@ START: list[Row] = [
     ("idle memory, MiB", plan.START, "resident_mib"),
 ]
 HEADLINE: list[Row] = [
+    ("3 nodes, Rust client: produce, records/s", plan.MAIN_USE, f"produce.{RATE}"),
+    ("3 nodes, Rust client: replay, records/s", plan.MAIN_USE, f"replay.{RATE}"),
     ("produce, 1 partition, records/s", "produce-1", RATE),
     ("produce, 100 partitions, records/s", "produce-100", RATE),
     ("produce, 1,000 partitions, records/s", "produce-1000", RATE),
-    ("produce, 3 nodes, 100 partitions, records/s", "replicated-100", RATE),
     ("consume, 16 partitions, records/s", "consume", RATE),
     ("end-to-end latency at 5,000 records/s, p99, ms", "latency", "p99_ms"),
     ("queue, received and acknowledged, messages/s", plan.QUEUE, RATE),
@@ -67,8 +73,9 @@ def page_blocks(results: Results) -> dict[str, str]:
     three = [HIGHWATER, KAFKA, RATIO, HIGHWATER_UNSYNCED]
     return {
         "setup": _setup(results),
+        "main-use": _table(results, "records/s", MAIN_USE, [HIGHWATER, KAFKA, RATIO, KAFKA_SYNCED]),
         "throughput": _table(results, "records/s", THROUGHPUT, [*three, KAFKA_SYNCED, plan.DISK]),
-        "latency": _table(results, "ms", LATENCY, three),
+        "latency": _table(results, "ms", LATENCY, [*three, KAFKA_SYNCED]),
         "three-nodes": _table(results, "records/s", REPLICATED, [HIGHWATER, KAFKA, RATIO]),
         "queues": _table(results, "messages/s", QUEUES, [HIGHWATER, NATS, NATS_SYNCED, RABBITMQ]),
         "cpu": _table(results, "CPU seconds per GiB", COST, three),
@@ -79,8 +86,8 @@ def page_blocks(results: Results) -> dict[str, str]:
 
 
 def readme_blocks(results: Results) -> dict[str, str]:
-    """Return the block of the README: each system with its default durability."""
-    systems = [HIGHWATER, KAFKA, NATS, RABBITMQ]
+    """Return the block of the README: each system with its default durability, and Kafka with Highwater's too."""
+    systems = [HIGHWATER, KAFKA, KAFKA_SYNCED, NATS, RABBITMQ]
     rows = [
         [label, *(_cell(results, load, system, figure, with_spread=False) for system in systems)]
         for label, load, figure in HEADLINE

@@ -1,6 +1,6 @@
 // Command load puts one load on one server, and prints its figures as a line of JSON:
 //
-//	load -protocol kafka|nats|amqp|sqs|http|redis -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|acks|polls|declare|pass|delay|probe|streams|fill
+//	load -protocol kafka|nats|amqp|sqs|http|redis -servers ADDRESSES [OPTIONS] first|produce|consume|main-use|queue|batches|acks|polls|declare|pass|delay|probe|streams|fill
 //
 // Any error ends it with a status other than 0, so that a run with errors never counts as a result.
 package main
@@ -33,7 +33,7 @@ var (
 	codec      = flag.String("codec", "none", "compression of batches: none, lz4 or zstd")
 	diskOf     = flag.String("disk-of", "", "a directory of the server, to report the bytes that are written to its disk")
 	size       = flag.Int("size", 1024, "bytes of each value")
-	count      = flag.Int("count", 300000, "records that consume and queue write before they read")
+	count      = flag.Int("count", 300000, "records that consume, main-use and queue write before they read")
 	linger     = flag.Duration("linger", time.Millisecond, "time that a producer waits for a batch to fill")
 	length     = flag.Duration("for", 8*time.Second, "time that is measured")
 	stay       = flag.Bool("stay", false, "keep the connections after the load, until standard input ends")
@@ -44,24 +44,25 @@ var (
 type figures map[string]float64
 
 var loads = map[string]func(context.Context) figures{
-	"kafka first":   firstRecord,
-	"kafka produce": produce,
-	"kafka consume": consume,
-	"kafka fill":    fillTopic,
-	"nats first":    func(ctx context.Context) figures { return firstMessage(ctx, newStream(ctx)) },
-	"nats queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newStream(ctx)) },
-	"amqp first":    func(ctx context.Context) figures { return firstMessage(ctx, newQuorumQueue()) },
-	"amqp queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newQuorumQueue()) },
-	"amqp declare":  declareQueues,
-	"amqp pass":     passMessages,
-	"amqp delay":    delayMessages,
-	"amqp probe":    probe,
-	"sqs batches":   func(context.Context) figures { return batches(newSQSQueue()) },
-	"sqs polls":     func(context.Context) figures { return longPolls() },
-	"http acks":     acks,
-	"http batches":  func(context.Context) figures { return batches(newHTTPQueue()) },
-	"redis streams": func(context.Context) figures { return streams() },
-	"redis fill":    func(context.Context) figures { return fillStream() },
+	"kafka first":    firstRecord,
+	"kafka produce":  produce,
+	"kafka consume":  consume,
+	"kafka fill":     fillTopic,
+	"kafka main-use": mainUse,
+	"nats first":     func(ctx context.Context) figures { return firstMessage(ctx, newStream(ctx)) },
+	"nats queue":     func(ctx context.Context) figures { return publishAndWork(ctx, newStream(ctx)) },
+	"amqp first":     func(ctx context.Context) figures { return firstMessage(ctx, newQuorumQueue()) },
+	"amqp queue":     func(ctx context.Context) figures { return publishAndWork(ctx, newQuorumQueue()) },
+	"amqp declare":   declareQueues,
+	"amqp pass":      passMessages,
+	"amqp delay":     delayMessages,
+	"amqp probe":     probe,
+	"sqs batches":    func(context.Context) figures { return batches(newSQSQueue()) },
+	"sqs polls":      func(context.Context) figures { return longPolls() },
+	"http acks":      acks,
+	"http batches":   func(context.Context) figures { return batches(newHTTPQueue()) },
+	"redis streams":  func(context.Context) figures { return streams() },
+	"redis fill":     func(context.Context) figures { return fillStream() },
 }
 
 func main() {

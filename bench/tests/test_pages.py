@@ -13,6 +13,7 @@ from harness.results import Results, Series, read_results
 
 FIGURES = ("records_per_s", "server_cpu_s_per_gib", "p50_ms", "p99_ms", "published_per_s")
 FIGURES += ("first_message_s", "resident_mib", "anonymous_mib", "ready_s", "cpu_percent")
+FIGURES += tuple(figure for _, _, figure in tables.MAIN_USE)
 LOG_LOADS = plan.ONE_NODE | plan.MANY_PARTITIONS | plan.THREE_NODES | plan.THREE_NODES_MANY_PARTITIONS
 
 
@@ -25,6 +26,7 @@ def full_results():
     results = Results({"machine": "word " * 40, "versions": "word " * 20, "method": "word " * 45})
     planned = {load: systems for load, (_, _, systems) in LOG_LOADS.items()}
     planned[plan.QUEUE] = (plan.HIGHWATER, plan.NATS, plan.NATS_SYNCED, plan.RABBITMQ)
+    planned[plan.MAIN_USE] = (plan.HIGHWATER, plan.KAFKA, plan.KAFKA_SYNCED)
     planned[plan.START] = (plan.HIGHWATER, plan.KAFKA, plan.NATS, plan.RABBITMQ)
     planned |= {load: (plan.WITHOUT_IDLE, plan.WITH_IDLE) for _, load, _ in tables.SCALE}
     results.loads = {load: {system: series(90, 100, 110) for system in systems} for load, systems in planned.items()}
@@ -53,7 +55,7 @@ class Tables(unittest.TestCase):
     def test_a_loss_is_a_ratio_below_one(self):
         results = full_results()
         results.loads["produce-1000"][plan.HIGHWATER] = series(40, 40, 40)
-        row = "| produce, 1,000 partitions | 40.0 ±0% | 100 ±10% | 0.40 | 100 ±10% | - |"
+        row = "| produce, 1,000 partitions | 40.0 ±0% | 100 ±10% | 0.40 | 100 ±10% | 100 ±10% | - |"
         self.assertIn(row, tables.page_blocks(results)["throughput"])
         self.assertIn("1,000 partitions, records/s | 40.0 | 100 |", tables.readme_blocks(results)["headline"])
 
