@@ -97,9 +97,13 @@ impl Store {
 
     /// Does the work between two steps, which may flush the device.
     fn maintain(&self) {
-        if !matches!(self.path, Path::RecycledSegments | Path::DirectRecycled) {
-            return;
+        if matches!(self.path, Path::RecycledSegments | Path::DirectRecycled) {
+            self.purge();
         }
+        self.data.background().run_pending();
+    }
+
+    fn purge(&self) {
         let policy = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
         for log in &self.logs {
             log.maintain(NOW).expect("maintenance");
@@ -107,7 +111,6 @@ impl Store {
                 log.purge_through(boundary.id).expect("a purge");
             }
         }
-        self.data.background().run_pending();
     }
 
     fn step(&self, number: u64) {
