@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,7 +51,10 @@ func readAll(ctx context.Context, source topic) int64 {
 func pollAll(ctx context.Context, consumer *kgo.Client, source topic) (read int64) {
 	for read < source.before+int64(*count) {
 		fetches := consumer.PollFetches(ctx)
-		check(fetches.Err())
+		// A member joins again by itself, which it has to while Kafka creates the topic for its first group.
+		if _, isRetried := errors.AsType[*kgo.ErrGroupSession](fetches.Err()); !isRetried {
+			check(fetches.Err())
+		}
 		read += int64(fetches.NumRecords())
 	}
 	return read
