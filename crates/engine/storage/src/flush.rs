@@ -69,6 +69,7 @@ use open_files::QueuedFiles;
 pub(crate) use open_files::{OpenFiles, PooledAppend, SegmentFile};
 use shared_sync::SharedSync;
 use syncs::FilesystemSyncs;
+pub(crate) use write_back::{sync_beside_appends, write_in_pieces};
 
 /// Maximum number of dirty files that are synced one by one; with more, the whole filesystem is synced once.
 ///

@@ -25,7 +25,7 @@ use crate::codec::{checksum, field, length_on_disk, verified_checksum};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, FileError, FileStep};
 use crate::files;
-use crate::flush::DirtyFile;
+use crate::flush::{DirtyFile, sync_beside_appends, write_in_pieces};
 
 #[cfg(test)]
 mod tests;
@@ -173,7 +173,8 @@ pub(crate) fn replace(
     slices: &mut [IoSlice<'_>],
 ) -> Result<Arc<dyn DiskFile>, FileError> {
     let temporary = temporary_path(path);
-    let sync = |file: &dyn DiskFile| file.sync_data().map_err(FileError::io(FileStep::Sync, &temporary));
+    let bytes = slices.iter().map(|slice| slice.len() as u64).sum();
+    let sync = |file: &dyn DiskFile| sync_beside_appends(&temporary, file, 0..bytes);
     let file = write_temporary(disk, &temporary, slices, sync)?;
     disk.rename(&temporary, path).map_err(FileError::io(FileStep::Rename, path))?;
     files::sync_dir(disk, files::parent(path))?;
@@ -189,7 +190,7 @@ fn write_temporary(
 ) -> Result<Arc<dyn DiskFile>, FileError> {
     files::remove(disk, temporary)?;
     let written = disk.create(temporary).map_err(FileError::io(FileStep::Create, temporary)).and_then(|file| {
-        file.write_at(0, slices).map_err(FileError::io(FileStep::Write, temporary))?;
+        write_in_pieces(&*file, 0, slices).map_err(FileError::io(FileStep::Write, temporary))?;
         finish(&*file).map(|()| file)
     });
     written.inspect_err(|_| {

@@ -80,7 +80,8 @@ pub(super) fn write_back(file: &File, range: std::ops::Range<u64>, step: WriteBa
     if range.is_empty() {
         return Ok(());
     }
-    let (offset, bytes) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
+    let offset = range.start.cast_signed();
+    let bytes = (range.end - range.start).cast_signed();
     // SAFETY: sync_file_range(2) takes no pointer, and the borrow keeps the descriptor open.
     while unsafe { sync_file_range(file.as_raw_fd(), offset, bytes, step as c_uint) } != 0 {
         let error = io::Error::last_os_error();

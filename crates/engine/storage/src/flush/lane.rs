@@ -12,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::write_back::paced_room;
+use super::write_back::{QUEUED_BYTES_MIN, paced_room};
 use super::{DirtyFile, Flushable, PendingCopy, Shared};
 use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
@@ -20,8 +20,6 @@ use crate::poison::Poisoned;
 
 /// The number of rounds with large writes that leave room in the disk's queue after a pass.
 const PACED_ROUNDS: u32 = 16;
-/// What such a round keeps in that queue, unless it is very large. A cloud's default volume writes it in 1 ms.
-const QUEUED_BYTES_MIN: u64 = 128 << 10;
 
 /// What a log expects its pending bytes to need. It is checked again when they are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

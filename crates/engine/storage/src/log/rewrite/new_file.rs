@@ -11,6 +11,7 @@ use highwater_types::Timestamp;
 use crate::disk::DiskFile;
 use crate::entry::EntryKind;
 use crate::error::{FileError, FileStep};
+use crate::flush::{sync_beside_appends, write_in_pieces};
 use crate::frame::{FRAME_ALIGN, FrameHeader};
 use crate::joined::Joined;
 use crate::log::cursor::Frame;
@@ -18,7 +19,7 @@ use crate::log::index::{Index, Point};
 use crate::log::manifest::SegmentEnd;
 use crate::log::segment_header::{FoundHeader, SegmentHeader};
 
-/// The file is written and synced in pieces of this size, so that no sync of an append waits behind much of it.
+/// The file is written and synced in pieces of this size, so that a sync of the filesystem finds little of it.
 const PIECE_BYTES: usize = 2 << 20;
 
 /// The file that is being written.
@@ -106,8 +107,9 @@ impl NewFile {
         }
         let failed = |step| FileError::io(step, &self.path);
         self.file.allocate(self.written..self.end.position).map_err(failed(FileStep::Allocate))?;
-        self.file.write_at(self.written, &mut [IoSlice::new(&self.piece)]).map_err(failed(FileStep::Write))?;
-        self.file.sync_data().map_err(failed(FileStep::Sync))?;
+        write_in_pieces(&*self.file, self.written, &mut [IoSlice::new(&self.piece)])
+            .map_err(failed(FileStep::Write))?;
+        sync_beside_appends(&self.path, &*self.file, self.written..self.end.position)?;
         self.written = self.end.position;
         self.piece.clear();
         Ok(())

@@ -90,3 +90,17 @@ fn a_failed_sync_replaces_no_checkpoint() {
     disk.crash(CrashMode::KeepSome);
     assert!(start(&disk.reboot()).1.iter().all(|log| checkpoint(log) == "old"));
 }
+
+#[test]
+fn a_large_checkpoint_goes_to_the_disk_in_pieces_and_the_failure_of_one_keeps_the_old_checkpoint() {
+    let disk = SimDisk::new(1);
+    let (_data, logs) = busy(&disk);
+    let large: Vec<u8> = (0..=250).cycle().take(1 << 20).collect();
+    logs[1].write_checkpoint(&large).unwrap();
+    assert_eq!(checkpoint(&logs[1]), large);
+    // Without pieces, a checkpoint waits for the disk only twice.
+    disk.schedule(Fault::SyncError, 10);
+    assert!(logs[0].write_checkpoint(&large).is_err());
+    disk.crash(CrashMode::LosePending);
+    assert_eq!(checkpoint(&start(&disk.reboot()).1[0]), "old");
+}

@@ -5,7 +5,7 @@ use highwater_types::LogIndex;
 use highwater_types::batch::retain;
 
 use super::damage::{append, open, read_all};
-use crate::disk::sim::SimDisk;
+use crate::disk::sim::{CrashMode, Fault, SimDisk};
 use crate::testing::{NOW, TestLog, with_every_crash};
 use crate::{Entry, EntryKind, Fate, LogError, Rewritable};
 
@@ -63,6 +63,18 @@ fn a_full_disk_changes_nothing_and_later_segments_get_numbers_of_their_own() {
     assert!(running.log.state().size_bytes < bytes);
     append(&running, 45..120);
     assert_eq!(read_all(&open(&disk.reboot()).unwrap().log).unwrap()[..45], new);
+}
+
+#[test]
+fn a_large_file_goes_to_the_disk_in_pieces_and_the_failure_of_one_keeps_the_old_segments() {
+    let disk = SimDisk::new(1);
+    let (running, run, [old, _]) = prepared(&disk);
+    let mut large = Some(Bytes::from(vec![7; 1 << 20]));
+    // Without pieces, a rewrite waits for the disk less often.
+    disk.schedule(Fault::SyncError, 12);
+    assert!(running.log.rewrite(&run, |_| large.take().map_or(Fate::Keep, Fate::Replace)).is_err());
+    disk.crash(CrashMode::LosePending);
+    assert_eq!(read_all(&open(&disk.reboot()).unwrap().log).unwrap(), old);
 }
 
 #[test]
