@@ -146,9 +146,11 @@ impl<P: AsyncRead + Unpin, T: AsyncRead + Unpin> Either<P, T> {
 
 impl<P: AsyncWrite + Unpin, T: AsyncWrite + Unpin> Either<P, T> {
     fn write_vectored(&mut self, context: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        match self {
-            Self::Plain(stream) => Pin::new(stream).poll_write_vectored(context, slices),
-            Self::Other(stream) => Pin::new(stream).poll_write_vectored(context, slices),
+        match (self, slices) {
+            // This is send(2), which is cheaper than writev(2) because it skips the checks for files.
+            (Self::Plain(stream), [only]) => Pin::new(stream).poll_write(context, only),
+            (Self::Plain(stream), _) => Pin::new(stream).poll_write_vectored(context, slices),
+            (Self::Other(stream), _) => Pin::new(stream).poll_write_vectored(context, slices),
         }
     }
 

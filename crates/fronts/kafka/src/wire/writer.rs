@@ -4,6 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use highwater_service::FetchTopic;
 use highwater_types::TopicId;
 
+/// The answer to a request for one partition fits into this, so that its buffer need not grow.
+const USUAL_BYTES: usize = 128;
+
 /// The answer so far. Arrays and texts never exceed their length fields, because the request or the server's own limits
 /// bound them.
 #[derive(Debug)]
@@ -15,7 +18,7 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub(crate) fn new(is_flexible: bool) -> Self {
-        Self { buffer: BytesMut::new(), pieces: Vec::new(), is_flexible }
+        Self { buffer: BytesMut::with_capacity(USUAL_BYTES), pieces: Vec::new(), is_flexible }
     }
 
     pub(crate) fn bool(&mut self, value: bool) {
