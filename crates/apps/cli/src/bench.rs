@@ -15,7 +15,7 @@ mod report;
 mod schedule;
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, Client, ErrorCode, NewTopic, NodeUsage, ProducerBuilder, RequestError};
@@ -31,6 +31,9 @@ use crate::output::OutputArgs;
 use crate::produce::SendingArgs;
 use crate::queue::QueueName;
 use crate::signals::Signals;
+
+/// How long a run waits for its next batch or ack before the remaining records count as lost.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The benchmarks.
 #[derive(Debug, Subcommand)]

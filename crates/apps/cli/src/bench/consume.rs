@@ -1,6 +1,6 @@
 //! `highwater bench consume`: how fast a topic is read from its start to its end, record by record.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use clap::Args;
 use highwater_client::{Client, Consumer, ErrorCode, ReadBatch, ReadError};
@@ -8,15 +8,12 @@ use highwater_types::TopicName;
 
 use super::produce::prepare;
 use super::report::{BenchReport, Latencies};
-use super::{CommonArgs, Meter};
+use super::{CommonArgs, Meter, PROGRESS_TIMEOUT};
 use crate::clock;
 use crate::console::Progress;
 use crate::error::{About as _, CliError};
 use crate::queue::QueueName;
 use crate::signals::Signals;
-
-/// How long a member of a group waits for the next batch before the remaining records count as missing.
-const BATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `highwater bench consume`.
 #[derive(Debug, Args)]
@@ -75,8 +72,8 @@ async fn read_in_group(
     let mut tally = Tally::start(client).await?;
     while tally.records < count {
         let requested = clock::now();
-        let Ok(Some(batch)) = tokio::time::timeout(BATCH_TIMEOUT, consumer.next_batch()).await else {
-            return Err(CliError::BenchLost { sent: count, waited: BATCH_TIMEOUT });
+        let Ok(Some(batch)) = tokio::time::timeout(PROGRESS_TIMEOUT, consumer.next_batch()).await else {
+            return Err(CliError::BenchLost { sent: count, waited: PROGRESS_TIMEOUT });
         };
         tally.add(&batch.about(topic)?, requested).about(topic)?;
     }

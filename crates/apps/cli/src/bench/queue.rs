@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::produce::prepare;
 use super::report::{BenchReport, Latencies};
-use super::{CommonArgs, Meter};
+use super::{CommonArgs, Meter, PROGRESS_TIMEOUT};
 use crate::clock;
 use crate::console::Progress;
 use crate::error::{About as _, CliError};
@@ -23,8 +23,6 @@ use crate::signals::Signals;
 
 /// How often to check the progress of the workers.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long to wait for the next ack before the remaining messages count as lost.
-const ACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `highwater bench queue`.
 #[derive(Debug, Args)]
@@ -87,8 +85,8 @@ async fn work(
         if acked >= count {
             break Ok(());
         }
-        if clock::now() - last_at > ACK_TIMEOUT {
-            break Err(CliError::BenchLost { sent: count, waited: ACK_TIMEOUT });
+        if clock::now() - last_at > PROGRESS_TIMEOUT {
+            break Err(CliError::BenchLost { sent: count, waited: PROGRESS_TIMEOUT });
         }
     };
     workers.stop().await;
