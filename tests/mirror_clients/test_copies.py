@@ -215,7 +215,8 @@ def test_a_copy_goes_on_while_its_only_replica_is_moved(source, start, name):
 
         def has_moved(node=node):
             source.write(name, range(10))
-            return mirror.nodes.leader(name) == node
+            partition = mirror.nodes.rows(f"topic describe {name}")[0]["partitions"][0]
+            return partition["leader"] == node and partition["replicas"] == [node]
 
         until("the partition has moved", has_moved)
     mirror.run("promote")

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
-use highwater_broker::cluster_description::PartitionCounts;
+use highwater_broker::cluster_description::{GroupCounts, PartitionCounts};
 use highwater_broker::queues::WorkerCount;
 use highwater_metadata::Access;
 use highwater_notation::text::count;
@@ -37,6 +37,8 @@ pub struct Summary {
     pub queues: BTreeMap<(TopicName, String), QueueSummary>,
     /// The consumer groups, if they were requested.
     pub groups: BTreeMap<String, GroupSummary>,
+    /// True if the consumer groups of some coordinators are missing.
+    pub lacks_groups: bool,
     /// True if the ages, roles and stuck workers of some queues are missing.
     pub lacks_conditions: bool,
     /// True if the cluster is a standby, whose queues do not read their messages.
@@ -123,6 +125,20 @@ impl Summary {
             ),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+
+    /// Returns what the counts of the consumer groups lack, as sentences.
+    pub fn group_omissions(&self) -> Vec<String> {
+        let mut omissions = Vec::new();
+        if self.lacks_groups {
+            omissions.push("groups may be missing, because a coordinator has no leader that answers".to_owned());
+        }
+        let leaderless = self.topics.values().filter(|topic| topic.leaderless > 0).count();
+        if leaderless > 0 {
+            let topics = count(leaderless, "topic");
+            omissions.push(format!("the lag may be too low in {topics} with a partition that has no leader"));
+        }
+        omissions
     }
 
     fn add_conditions(&mut self, conditions: Conditions) {
@@ -335,7 +351,8 @@ impl QueueService {
         }
         summary.queues.retain(|(_, group), _| self.sees_group(group));
         if with_groups {
-            let groups = self.cluster_description.count_groups(partitions).await;
+            let GroupCounts { groups, is_complete } = self.cluster_description.count_groups(partitions).await;
+            summary.lacks_groups = !is_complete;
             for LedGroup { group, members, lag_records } in groups.into_iter().filter(|it| self.sees_group(&it.group)) {
                 let seen = lag_records.into_iter().filter(|(topic, _)| summary.topics.contains_key(topic.as_str()));
                 summary.groups.insert(group, GroupSummary { members, lag_records: seen.collect() });

@@ -10,6 +10,7 @@ mod compaction;
 mod failover;
 mod formation;
 mod full_disk;
+mod group_counts;
 mod groups;
 mod harness;
 mod http;

@@ -22,7 +22,7 @@ pub struct Introduction {
 pub struct ControlRequest {
     #[prost(
         oneof = "control_request::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16, 17, 18"
     )]
     pub kind: ::core::option::Option<control_request::Kind>,
 }
@@ -59,13 +59,15 @@ pub mod control_request {
         RecordDeliveries(super::RecordDeliveries),
         #[prost(message, tag = "17")]
         LeaderReport(super::LeaderReport),
+        #[prost(message, tag = "18")]
+        LagReport(super::LagReport),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ControlResponse {
     #[prost(
         oneof = "control_response::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16, 17, 18"
     )]
     pub kind: ::core::option::Option<control_response::Kind>,
 }
@@ -103,6 +105,8 @@ pub mod control_response {
         DeliveriesRecorded(super::DeliveriesRecorded),
         #[prost(message, tag = "17")]
         LeaderReportTaken(super::LeaderReportTaken),
+        #[prost(message, tag = "18")]
+        LagReportTaken(super::LagReportTaken),
     }
 }
 /// The error of a failed request.
@@ -434,6 +438,9 @@ pub struct DescribeReplicas {
     /// Request also the replicas whose logs have not been open since the node started. They have no offsets or sizes.
     #[prost(bool, tag = "15")]
     pub with_unopened: bool,
+    /// The `groups_digest` of an earlier answer. `read_topics` is left out if the groups still have it.
+    #[prost(fixed64, optional, tag = "16")]
+    pub known_groups_digest: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicasDescribed {
@@ -459,6 +466,12 @@ pub struct ReplicasDescribed {
     /// The ids of topics.
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub read_topics: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// A digest of the consumer groups from which `read_topics` or `led_groups` follow.
+    #[prost(fixed64, optional, tag = "10")]
+    pub groups_digest: ::core::option::Option<u64>,
+    /// The number of coordinators whose groups these are. Older nodes send none.
+    #[prost(uint32, optional, tag = "11")]
+    pub led_coordinators: ::core::option::Option<u32>,
 }
 /// The answer of a coordinator that has confirmed its leadership.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -872,3 +885,19 @@ pub struct LeaderReport {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaderReportTaken {}
+/// Every second, a node tells all others which followers of its leaders are not in sync (feature level 26).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LagReport {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<LaggingNode>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LaggingNode {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// Log keys, 20 bytes each; empty for all partitions that the sender leads.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LagReportTaken {}

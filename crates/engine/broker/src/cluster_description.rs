@@ -10,7 +10,10 @@
 mod consumers;
 mod counts;
 mod departure;
+mod group_counts;
 mod known_counts;
+mod lag_reports;
+mod lagging;
 mod leaders;
 mod queues;
 mod replicas;
@@ -35,6 +38,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use self::departure::Departure;
+use self::known_counts::LastAnswers;
 use self::queues::MemoryQueues;
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
@@ -49,6 +53,8 @@ use highwater_net::Tls;
 
 pub use consumers::OtherReaders;
 pub use counts::PartitionCounts;
+pub use group_counts::GroupCounts;
+pub use lagging::LaggingReplicas;
 pub use leaders::Leaders;
 pub use queues::WatchedQueue;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
@@ -83,7 +89,9 @@ pub struct ClusterDescription {
     memory_queues: MemoryQueues,
     baseline: survey::SharedBaseline,
     remote_leaders: leaders::RemoteLeaders,
-    known_counts: known_counts::KnownCounts,
+    known_lags: lagging::KnownLags,
+    known_counts: LastAnswers<known_counts::Known>,
+    known_groups: LastAnswers<group_counts::KnownGroups>,
     /// Has one permit, so that a disk that hangs holds only one thread.
     disk_turn: Arc<Semaphore>,
 }
@@ -153,7 +161,9 @@ impl ClusterDescription {
             memory_queues,
             baseline: Arc::default(),
             remote_leaders: leaders::RemoteLeaders::default(),
-            known_counts: known_counts::KnownCounts::default(),
+            known_lags: lagging::KnownLags::default(),
+            known_counts: LastAnswers::default(),
+            known_groups: LastAnswers::default(),
             disk_turn,
         }
     }
@@ -301,8 +311,7 @@ impl ClusterDescription {
             coordinator_offsets,
             led_partitions,
             led_digests,
-            read_topics: if request.with_read_topics { self.read_topics() } else { Vec::new() },
-            led_groups: if request.with_led_groups { self.led_groups(&request.partitions) } else { Vec::new() },
+            ..self.describe_groups(request)
         }
     }
 
@@ -378,9 +387,12 @@ impl ClusterDescription {
 
     /// Returns the other nodes that this node is connected to. Waiting for unreachable ones would be useless.
     fn others(&self) -> BTreeSet<NodeId> {
-        let image = self.router.image();
-        let nodes = image.nodes().map(|node| node.node);
-        nodes.filter(|node| *node != self.router.node() && self.peers.is_connected(*node)).collect()
+        self.other_nodes().into_iter().filter(|node| self.peers.is_connected(*node)).collect()
+    }
+
+    /// Returns all nodes of the cluster except this one.
+    fn other_nodes(&self) -> Vec<NodeId> {
+        self.router.image().nodes().map(|it| it.node).filter(|node| *node != self.router.node()).collect()
     }
 
     /// Returns those of the [others](Self::others) that hold a replica of one of these partitions.

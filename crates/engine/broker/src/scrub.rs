@@ -106,7 +106,7 @@ impl Scrub {
 }
 
 fn others(replica: &Replica) -> Vec<NodeId> {
-    replica.status().members.all().into_iter().filter(|node| *node != replica.node()).collect()
+    replica.members().all().into_iter().filter(|node| *node != replica.node()).collect()
 }
 
 /// Returns whether another node may have an intact copy of the damaged segments.

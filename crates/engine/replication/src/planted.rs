@@ -38,6 +38,8 @@ pub enum Bug {
     NewReplicaTakenForOld,
     /// A leader reports a move as done without a check that it still leads.
     MoveReportedByOldLeader,
+    /// A leader does not tell the other nodes about a follower that lags.
+    LagNotReported,
     /// Fewer batches of a producer are remembered than it may have in flight.
     SmallWindow,
     /// The batches behind an undecided one are validated without it.

@@ -126,14 +126,12 @@ fn write(body: &mut Writer, part: &Part, view: &View, context: &Context) {
     body.bool(false);
     body.structs(partitions_of(part), |body, (at, replicas)| {
         view.write_leader(body, at, true);
-        let (online, offline) = view.replicas(replicas);
-        write_nodes(body, replicas);
-        write_nodes(body, &online);
+        view.write_replicas(body, at, replicas);
         // The eligible leader replicas: none, because only replicas with all records can lead. Never null, because that
         // crashes a widely used client.
         body.empty_array();
         body.empty_array();
-        write_nodes(body, &offline);
+        write_nodes(body, &view.offline(replicas));
     });
     body.i32(of_topic(true, &part.name, context));
 }

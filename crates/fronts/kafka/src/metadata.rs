@@ -142,9 +142,23 @@ impl View {
         }
     }
 
-    /// Returns the available and the unavailable replicas.
-    pub(super) fn replicas(&self, replicas: &[NodeId]) -> (Vec<NodeId>, Vec<NodeId>) {
-        replicas.iter().partition(|node| self.cluster.is_available(**node))
+    /// Writes the replicas, and those of them that are in sync.
+    pub(super) fn write_replicas(&self, body: &mut Writer, at: TopicPartition, assigned: &[NodeId]) {
+        let leader = self.leaders.get(&at).map(|(leader, _)| *leader);
+        let mut nodes = assigned.to_vec();
+        // The target of a move leads a moment before the move is done.
+        if let Some(leader) = leader
+            && !assigned.contains(&leader)
+        {
+            nodes.push(leader);
+        }
+        write_nodes(body, &nodes);
+        nodes.retain(|node| self.cluster.is_in_sync(at, leader, *node));
+        write_nodes(body, &nodes);
+    }
+
+    pub(super) fn offline(&self, replicas: &[NodeId]) -> Vec<NodeId> {
+        replicas.iter().copied().filter(|node| !self.cluster.is_available(*node)).collect()
     }
 }
 
@@ -220,11 +234,9 @@ impl Page<'_> {
     fn write_partition(&self, body: &mut Writer, at: TopicPartition, replicas: &[NodeId]) {
         let version = self.version;
         self.view.write_leader(body, at, version >= 7);
-        let (online, offline) = self.view.replicas(replicas);
-        write_nodes(body, replicas);
-        write_nodes(body, &online);
+        self.view.write_replicas(body, at, replicas);
         if version >= 5 {
-            write_nodes(body, &offline);
+            write_nodes(body, &self.view.offline(replicas));
         }
     }
 }

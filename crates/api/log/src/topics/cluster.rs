@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use highwater_broker::cluster_description::LaggingReplicas;
 pub use highwater_broker::cluster_description::Leaders;
 use highwater_metadata::{MetadataImage, NodeState};
 use highwater_types::{LeaderEpoch, NodeId, NodeUuid, Term, Timestamp, TopicName, TopicPartition};
@@ -38,6 +39,7 @@ pub struct ReplicaUsage {
 #[derive(Clone, Debug)]
 pub struct ClusterView {
     image: Arc<MetadataImage>,
+    lagging: Option<LaggingReplicas>,
     /// The node that answers.
     pub own: NodeId,
     /// The node that is the controller, if it is known.
@@ -57,7 +59,8 @@ pub struct NodeView<'a> {
 
 impl ClusterView {
     pub fn of(service: &LogService) -> Self {
-        Self { image: service.router.image(), own: service.router.node(), controller: controller(service) }
+        let lagging = service.cluster_description.lagging_replicas();
+        Self { image: service.router.image(), lagging, own: service.router.node(), controller: controller(service) }
     }
 
     /// Returns the id of the cluster, once it has one.
@@ -84,6 +87,12 @@ impl ClusterView {
     /// Returns whether a node belongs to the cluster and is not fenced.
     pub fn is_available(&self, node: NodeId) -> bool {
         self.image.member(node).is_some_and(|member| !member.is_fenced)
+    }
+
+    /// Returns whether the replica of a partition on a node is available, and does not lag behind its leader.
+    pub fn is_in_sync(&self, partition: TopicPartition, leader: Option<NodeId>, node: NodeId) -> bool {
+        let lags = self.lagging.as_ref().is_some_and(|lagging| lagging.contains(partition, leader, node));
+        self.is_available(node) && !lags
     }
 }
 

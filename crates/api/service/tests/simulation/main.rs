@@ -130,6 +130,16 @@ fn nodes_join_fail_and_leave_while_partitions_sleep() {
 }
 
 #[test]
+fn a_leader_hands_over_when_a_move_takes_its_replica() {
+    run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::off_the_leader, 4);
+}
+
+#[test]
+fn the_autopilot_relieves_a_full_disk() {
+    run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::off_a_full_disk, 2);
+}
+
+#[test]
 fn readers_start_at_the_end_while_transactions_overlap() {
     run_seeds(THREE, transactions::starts::live, 2);
 }

@@ -293,6 +293,11 @@ fn a_move_that_a_deposed_leader_reports() {
 }
 
 #[test]
+fn a_lag_that_only_the_leader_knows() {
+    with_moves(InBroker::LagNotReported, directed::moves::follower_that_lags, &["lags_are_known"]);
+}
+
+#[test]
 fn a_stale_end_after_a_pause() {
     directed(Bug::Broker(InBroker::StaleEnd), directed::leader_that_was_held, &["no_stale_end"]);
 }

@@ -1,12 +1,16 @@
 //! A replica that is far behind catches up at a limited rate, and delays no producer.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_client::{Problem, RequestError};
 use highwater_metadata::Topic;
+use highwater_types::NodeId;
+use kafka_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest};
 
-use super::harness::{Cluster, TIMEOUT, Wire, run, until};
+use super::harness::{Cluster, TIMEOUT, Wire, node, run, until};
+use crate::kafka::harness::Client;
 
 const MIB: usize = 1 << 20;
 
@@ -21,6 +25,20 @@ async fn without_a_follower(rate: &str) -> (Cluster, Arc<Topic>, usize) {
     let away = cluster.running().into_iter().find(|number| *number != leader).unwrap();
     cluster.kill(away).await;
     (cluster, topic, away)
+}
+
+/// Returns whether every running node lists exactly these replicas as in sync, in both of Kafka's APIs that do so.
+fn kafka_lists(cluster: &Cluster, in_sync: &BTreeSet<NodeId>) -> bool {
+    let ids =
+        |nodes: &[BrokerId]| nodes.iter().map(|id| NodeId::new(id.0.try_into().unwrap())).collect::<BTreeSet<_>>();
+    cluster.running().into_iter().all(|number| {
+        let mut client = Client::connect(cluster.server(number).address_of("kafka").unwrap());
+        let listed = &client.metadata(12, "orders").topics[0].partitions[0];
+        let described = &client.call(0, &DescribeTopicPartitionsRequest::default()).topics[0].partitions[0];
+        listed.offline_replicas.is_empty()
+            && ids(&listed.isr_nodes) == *in_sync
+            && ids(&described.isr_nodes) == *in_sync
+    })
 }
 
 #[test]
@@ -47,6 +65,8 @@ fn a_replica_that_was_away_is_filled_at_the_rate_while_producers_go_on() {
         // once the node has noticed the producer.
         assert!(began.elapsed() >= Duration::from_millis(1_850), "{:?}", began.elapsed());
         assert!(acknowledged > 20, "{acknowledged} records while it was filled");
+        let all = [1, 2, 3].map(node).into();
+        until("Kafka's clients see it in sync", async || kafka_lists(&cluster, &all)).await;
         cluster.stop_and_compare(&topic, 0).await;
     });
 }
@@ -78,6 +98,8 @@ fn a_replica_that_lacks_few_but_large_entries_is_not_in_sync_and_no_other_node_m
             replicas.any(|status| status.node == node_of(away) && status.is_in_sync == Some(false))
         })
         .await;
+        let others = cluster.running().into_iter().filter(|number| *number != away).map(node_of).collect();
+        until("Kafka's clients agree", async || kafka_lists(&cluster, &others)).await;
         cluster.kill_all().await;
     });
 }

@@ -1,18 +1,15 @@
-//! The counts of all topics, queue groups and consumer groups, with one request to each node instead of one to each
-//! partition. Each node reports what it leads.
+//! The counts of all topics and queue groups, with one request to each node instead of one to each partition. Each node
+//! reports what it leads.
 //!
 //! Never: reads a record, asks a quorum, or wakes a queue group. While a leader changes, its part may be missing.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_proto::internal::v1::{
-    DescribeReplicas, LedGroup, LedPartition, LedQueue, ReplicaDescription, ReplicasDescribed,
-};
-use highwater_types::{FeatureLevel, Holes, NodeId, Offset, OffsetRange, TopicId, TopicPartition};
+use highwater_proto::internal::v1::{DescribeReplicas, LedPartition, LedQueue, ReplicaDescription, ReplicasDescribed};
+use highwater_types::{Holes, NodeId, Offset, OffsetRange, TopicPartition};
 
 use super::known_counts::Known;
 use super::{ClusterDescription, of_each, wire};
@@ -85,7 +82,7 @@ impl PartitionCounts {
         counts
     }
 
-    fn from_wire(led: LedPartition) -> Option<(TopicPartition, Self)> {
+    pub(super) fn from_wire(led: LedPartition) -> Option<(TopicPartition, Self)> {
         let held = OffsetRange::new(Offset::new(led.log_start)?, Offset::new(led.high_watermark)?);
         let gaps = wire::gaps(&led.gaps);
         let counts = Self {
@@ -101,7 +98,7 @@ impl PartitionCounts {
         Some((wire::partition(&led.key)?, counts))
     }
 
-    fn into_wire(self, id: TopicPartition) -> LedPartition {
+    pub(super) fn into_wire(self, id: TopicPartition) -> LedPartition {
         LedPartition {
             key: wire::key(id),
             log_start: self.held.start.get(),
@@ -143,30 +140,6 @@ impl ClusterDescription {
         let known = Arc::new(before.with_changes(answer.led_digests, answer.led_partitions));
         self.known_counts.set(node, Arc::clone(&known));
         Some(known)
-    }
-
-    /// Returns the counts of all consumer groups, with their lag in these partitions.
-    pub async fn count_groups(&self, partitions: HashMap<TopicPartition, PartitionCounts>) -> Vec<LedGroup> {
-        let ends = |(id, counts)| (id, PartitionCounts { queues: Vec::new(), ..counts }.into_wire(id));
-        let ends: Vec<_> = partitions.into_iter().map(ends).collect();
-        let of_others = of_each(self.others(), |node| self.groups_of(node, &ends)).await;
-        let own = self.led_groups(&ends_in(&ends, &self.read_topics()));
-        of_others.into_iter().flatten().chain(own).collect()
-    }
-
-    /// Sends a node only the ends of the topics that its groups read, if it can name them.
-    async fn groups_of(&self, node: NodeId, ends: &[(TopicPartition, LedPartition)]) -> Option<Vec<LedGroup>> {
-        let about_node = DescribeReplicas { only_node: true, ..Default::default() };
-        let partitions = if self.router.image().feature_level() >= FeatureLevel::AUTOPILOT {
-            let request = DescribeReplicas { with_read_topics: true, ..about_node.clone() };
-            let answer = self.ask_one(node, request).await?;
-            ends_in(ends, &answer.read_topics)
-        } else {
-            ends.iter().map(|(_, end)| end.clone()).collect()
-        };
-        let request = DescribeReplicas { with_led_groups: true, partitions, ..about_node };
-        let answer = self.ask_one(node, request).await?;
-        Some(answer.led_groups)
     }
 
     /// Returns the holes of partitions, each from the first replica that has committed up to the given end, and so knows all
@@ -252,41 +225,6 @@ impl ClusterDescription {
         let held = self.router.held_partitions().into_iter();
         held.filter_map(|(id, held)| Some(counts_of(held)?.into_wire(id))).collect()
     }
-
-    /// Returns the ids of the topics in which the consumer groups of this node have a position.
-    pub(super) fn read_topics(&self) -> Vec<Bytes> {
-        let metadata = self.router.image();
-        let mut topics = BTreeSet::new();
-        for image in self.router.led_group_images() {
-            for (_, group) in image.groups() {
-                let positions = group.positions(|name| metadata.topic(name).map(|topic| topic.id));
-                topics.extend(positions.into_keys().map(|at| at.topic));
-            }
-        }
-        topics.into_iter().map(|topic| Bytes::copy_from_slice(&topic.to_bytes())).collect()
-    }
-
-    pub(super) fn led_groups(&self, partitions: &[LedPartition]) -> Vec<LedGroup> {
-        let ends: HashMap<_, _> = partitions.iter().cloned().filter_map(PartitionCounts::from_wire).collect();
-        let (metadata, mut groups) = (self.router.image(), Vec::new());
-        for image in self.router.led_group_images() {
-            for (name, group) in image.groups() {
-                let mut lags = BTreeMap::<TopicId, u64>::new();
-                for (at, committed) in group.positions(|name| metadata.topic(name).map(|topic| topic.id)) {
-                    let Some(led) = ends.get(&at) else { continue };
-                    let next = committed.unwrap_or(led.held.start);
-                    *lags.entry(at.topic).or_default() += led.holes.records_from(led.held, next);
-                }
-                let named = |(topic, lag)| Some((metadata.topic_by_id(topic)?.name.to_string(), lag));
-                groups.push(LedGroup {
-                    group: name.to_string(),
-                    members: u32::try_from(group.members.len()).unwrap_or(u32::MAX),
-                    lag_records: lags.into_iter().filter_map(named).collect(),
-                });
-            }
-        }
-        groups
-    }
 }
 
 fn holes_of(held: Held) -> Option<Holes> {
@@ -296,15 +234,9 @@ fn holes_of(held: Held) -> Option<Holes> {
     }
 }
 
-fn ends_in(ends: &[(TopicPartition, LedPartition)], topics: &[Bytes]) -> Vec<LedPartition> {
-    let topics: BTreeSet<&[u8]> = topics.iter().map(|topic| &topic[..]).collect();
-    let wanted = ends.iter().filter(|(id, _)| topics.contains(&id.topic.to_bytes()[..]));
-    wanted.map(|(_, end)| end.clone()).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use highwater_types::PartitionId;
+    use highwater_types::{PartitionId, TopicId};
     use prost::Message as _;
 
     use super::*;

@@ -20,14 +20,18 @@ const PARTS: usize = 64;
 pub(super) fn keep_changed(partitions: &mut Vec<LedPartition>, known: &[u64]) -> Vec<u64> {
     let mut digests = vec![0_u64; PARTS];
     for partition in partitions.iter() {
-        let mut hasher = DefaultHasher::new();
-        partition.encode_to_vec().hash(&mut hasher);
         if let Some(digest) = digests.get_mut(part_of(partition)) {
-            *digest = digest.wrapping_add(hasher.finish());
+            *digest = digest.wrapping_add(digest_of(&partition.encode_to_vec()));
         }
     }
     partitions.retain(|partition| !is_same_in(partition, known, &digests));
     digests
+}
+
+pub(super) fn digest_of(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 fn is_same_in(partition: &LedPartition, old: &[u64], new: &[u64]) -> bool {
@@ -57,15 +61,21 @@ impl Known {
 }
 
 /// The last answers of the other nodes. Cheap to clone; clones share state.
-#[derive(Clone, Debug, Default)]
-pub(super) struct KnownCounts(SharedImage<BTreeMap<NodeId, Arc<Known>>>);
+#[derive(Debug, Default)]
+pub(super) struct LastAnswers<T>(SharedImage<BTreeMap<NodeId, Arc<T>>>);
 
-impl KnownCounts {
-    pub(super) fn of(&self, node: NodeId) -> Arc<Known> {
+impl<T> Clone for LastAnswers<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<T: Default> LastAnswers<T> {
+    pub(super) fn of(&self, node: NodeId) -> Arc<T> {
         self.0.lock().get(&node).cloned().unwrap_or_default()
     }
 
-    pub(super) fn set(&self, node: NodeId, known: Arc<Known>) {
+    pub(super) fn set(&self, node: NodeId, known: Arc<T>) {
         self.0.lock().insert(node, known);
     }
 

@@ -67,7 +67,9 @@ impl ClusterDescription {
         let replicas = self.replicas(Some(unknown.clone())).await;
         let serving = |id: &TopicPartition| replicas.led(*id).map(|(leader, report)| (*id, leader, report.term));
         self.remote_leaders.note(unknown.iter().filter_map(serving), self.clock.instant());
-        leaders.extend(unknown.into_iter().filter_map(|id| Some((id, replicas.leader(id)?))));
+        let image = self.router.image();
+        let answered = unknown.into_iter().filter_map(|id| Some((id, replicas.leader(id)?)));
+        leaders.extend(answered.filter(|(id, (leader, _))| has_replica(&image, *id, *leader)));
         leaders
     }
 
@@ -99,8 +101,8 @@ impl ClusterDescription {
                     .map(|it| (it.leader, it.term.into())),
             };
             match found {
-                Some(leader) => drop(leaders.insert(id, leader)),
-                None => unknown.push(id),
+                Some((leader, epoch)) if has_replica(&image, id, leader) => drop(leaders.insert(id, (leader, epoch))),
+                _ => unknown.push(id),
             }
         }
         (leaders, unknown)
@@ -141,4 +143,9 @@ impl ClusterDescription {
             let _asked_for_later = timeout(ANSWER_TIMEOUT, join_all(reports.into_iter().map(ask))).await;
         }
     }
+}
+
+/// A node that a partition has just left may still be known as its leader.
+fn has_replica(image: &MetadataImage, partition: TopicPartition, node: NodeId) -> bool {
+    image.assignment(partition).is_some_and(|held| held.holds(node))
 }

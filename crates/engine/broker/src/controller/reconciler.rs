@@ -41,7 +41,7 @@ pub(super) async fn run(
             let mut pause = SETTLE_PAUSE;
             if serves && image.cluster().is_some() {
                 keep_members(replica, &image).await;
-                if planner.run(&image, replica.status().members.all_voters()).await {
+                if planner.run(&image, replica.members().all_voters()).await {
                     pause = pause.max(calm_pause(image.topics().len()));
                 }
             }
@@ -63,7 +63,7 @@ pub(super) async fn run(
 
 /// Makes the right nodes voters of the metadata group, and all others learners.
 async fn keep_members(replica: &Replica, image: &MetadataImage) {
-    let members = replica.status().members;
+    let members = replica.members();
     let now = members.incoming.as_ref().unwrap_or(&members.voters);
     let voters = metadata_voters(image, now);
     let learners: BTreeSet<NodeId> = image.members().map(Member::node).filter(|node| !voters.contains(node)).collect();

@@ -125,7 +125,7 @@ impl Task {
         Request { command, user, .. }: &Request,
     ) -> Result<Decision, ControllerError> {
         if let Command::RemoveNode { node } = command
-            && self.replica.status().members.all_voters().contains(node)
+            && self.replica.members().all_voters().contains(node)
         {
             return Err(CommandError::NodeVotes { node: *node }.into());
         }

@@ -98,6 +98,8 @@ impl Node {
         let controller = &self.metadata.controller;
         let announcements = self.cluster_description.clone().announce_leaders(self.network.clone());
         failures.spawn_background(tasks, "new leaders", announcements);
+        let lags = self.cluster_description.clone().report_lags(self.network.clone());
+        failures.spawn_background(tasks, "lag reports", lags);
         let heartbeats = controller.clone().send_heartbeats(self.heartbeat(clock.clone()), tasks.requested());
         failures.spawn_vital(tasks, "heartbeats", heartbeats);
         let plans = controller.clone().reconcile(self.cluster_description.clone(), tasks.requested());

@@ -93,7 +93,7 @@ impl LocalReplicas {
 
     /// Returns the members of the metadata group, as this node knows them.
     pub(crate) fn metadata_members(&self) -> Members {
-        self.metadata.status().members
+        self.metadata.members()
     }
 
     pub(crate) fn counts(&self) -> Counts {

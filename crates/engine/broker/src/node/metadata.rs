@@ -122,7 +122,7 @@ impl Metadata {
             return Ok(false);
         }
         if self.replica.is_initialized().await.map_err(group_failed)? {
-            return Ok(self.replica.status().members.all() == BTreeSet::from([identity.node]));
+            return Ok(self.replica.members().all() == BTreeSet::from([identity.node]));
         }
         Ok(identity.node == FOUNDER && role(local.options())? == Role::Alone)
     }

@@ -146,6 +146,11 @@ impl PeerRequestHandler {
                     self.running(STARTING)?.cluster_description.take_leader_report(from, &report),
                 ))
             }
+            Some(Ask::LagReport(report)) => {
+                let from = from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster report lags"))?;
+                let description = &self.running(STARTING)?.cluster_description;
+                Ok(Answer::LagReportTaken(description.take_lag_report(from, &report)))
+            }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not support that request; upgrade all nodes";

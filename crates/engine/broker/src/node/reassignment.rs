@@ -266,9 +266,27 @@ impl ReassignmentExecutor {
         match changed {
             // Health names the damage.
             Ok(false) => tracing::debug!(group, voters, "the only replica cannot be read, so it is not copied"),
-            Ok(true) if assignment.is_moving() => self.report_moved(partition, generation, group).await,
+            Ok(true) if assignment.is_moving() => {
+                self.hand_over_if_removed(partition, replica, &assignment).await;
+                self.report_moved(partition, generation, group).await;
+            }
             Ok(true) => tracing::info!(group, voters, "changed the membership"),
             Err(error) => tracing::info!(group, voters, %error, "the membership is not changed yet"),
+        }
+    }
+
+    /// The end of a move closes a replica that has left. If it still led then, writes would wait for an election.
+    async fn hand_over_if_removed(&self, partition: TopicPartition, replica: &Replica, assignment: &Assignment) {
+        if assignment.target_replicas().contains(&self.node) {
+            return;
+        }
+        let image = Arc::clone(&self.controller.image().borrow());
+        let next =
+            self.better_partition_leader(&image, partition.topic, assignment, &replica.status(), &BTreeSet::new());
+        let Some(to) = next else { return };
+        match self.transfer_leader(Some(partition), replica, to).await {
+            Ok(()) => tracing::info!(group = replica.group(), %to, "transferred leadership"),
+            Err(error) => tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred"),
         }
     }
 
@@ -286,11 +304,12 @@ async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<bo
     if !is_planted(Bug::MoveReportedByOldLeader) {
         replica.read_barrier().await?;
     }
-    let voters = replica.status().members.all_voters();
+    let voters = replica.members().all_voters();
     for node in assignment.added().filter(|node| assignment.is_joining(*node) && !voters.contains(node)) {
         replica.admit(node, assignment.replica_generation(node)).await?;
     }
-    let (present, target) = (replica.status().members.all(), assignment.target_replicas().iter().copied().collect());
+    let present = replica.members().all();
+    let target = assignment.target_replicas().iter().copied().collect();
     if present.len() == 1 && present != target && !crate::scrub::is_readable(replica).await {
         return Ok(false);
     }

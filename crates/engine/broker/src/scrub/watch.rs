@@ -90,7 +90,7 @@ impl Scrub {
         if before.is_none_or(|before| std::mem::discriminant(&before.obstacle) != std::mem::discriminant(&obstacle)) {
             tracing::error!(group, %file, reason = %obstacle, "the damaged segment is not repaired");
         }
-        let members = replica.status().members;
+        let members = replica.members();
         let (state, pause) = match obstacle {
             // The others are a majority without this replica.
             Obstacle::Purged(_) if members.voters.len() >= 3 && members.incoming.is_none() => {

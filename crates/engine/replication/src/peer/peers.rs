@@ -156,6 +156,14 @@ impl Peers {
         self.state_of(node).is_some_and(|state| state.borrow().is_up())
     }
 
+    /// Returns when the present link to a node was opened.
+    pub fn connected_since(&self, node: NodeId) -> Option<Instant> {
+        match &*self.state_of(node)?.borrow() {
+            State::Up(_, path) => Some(path.since),
+            State::Dialing | State::Down(_) => None,
+        }
+    }
+
     /// Returns whether this node and another one both have a working link to each other at the moment.
     pub fn is_connected_both_ways(&self, node: NodeId) -> bool {
         let at = lock(&self.0.dialed_by).get(&node).copied();

@@ -85,7 +85,7 @@ pub(super) fn contradicts(leader_log: impl IntoIterator<Item = EntryId>, committ
 impl Replica {
     /// Returns whether no other node is certain to have a copy of the log. A learner may have nothing yet.
     pub fn is_only_voter(&self) -> bool {
-        self.status().members.all_voters().iter().all(|voter| *voter == self.node())
+        self.members().all_voters().iter().all(|voter| *voter == self.node())
     }
 
     /// Reports damage that a reader found in the log. If other voters have the same entries, the replica stops. The

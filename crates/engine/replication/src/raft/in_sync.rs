@@ -4,16 +4,18 @@
 
 use std::time::Duration;
 
+use highwater_storage::LogKey;
 use highwater_types::LogIndex;
 use tokio::time::Instant;
 
+use super::network::PeerNetwork;
 use super::replica::Replica;
 use super::view::{PeerView, View};
 
 /// The number of entries that a replica in sync may lack. Under load, some are always in flight.
 pub const IN_SYNC_ENTRIES: u64 = 1_024;
 /// A replica in sync has answered its leader, and has had all committed entries, within this time.
-const IN_SYNC_TIME: Duration = Duration::from_secs(3);
+pub const IN_SYNC_TIME: Duration = Duration::from_secs(3);
 /// The committed bytes that a replica in sync may lack for any time. An idle follower learns of them a moment late.
 const IN_SYNC_BYTES: u64 = 1 << 20;
 
@@ -51,5 +53,18 @@ impl Replica {
         }
         let first_lacking = peer.matched.map_or_else(LogIndex::default, |matched| matched.index.next());
         self.log().bytes_of_entries(first_lacking, committed.index.next()) > IN_SYNC_BYTES
+    }
+}
+
+impl PeerNetwork {
+    /// Returns the Raft groups that this node leads, and that do not sleep.
+    pub fn awake_leaders(&self) -> Vec<LogKey> {
+        let mut keys = Vec::new();
+        self.groups().for_each_timed(|key, group| {
+            if group.view.read(|view| view.is_leader) {
+                keys.push(key);
+            }
+        });
+        keys
     }
 }

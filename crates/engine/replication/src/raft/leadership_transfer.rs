@@ -90,7 +90,10 @@ impl Replica {
             self.wait_until_complete(&core, to).await?;
             core.trigger().transfer_leader(to.get()).await.map_err(|_| TransferError::Stopped)?;
             let mut leadership = self.leadership();
-            let gone = leadership.wait_for(|now| now.term > led.term && now.leader.is_some());
+            // A leader that has removed itself from the members never hears of its successor.
+            let is_removed = !status.members.all().contains(&self.node());
+            let gone = leadership
+                .wait_for(|now| if is_removed { !now.is_leader } else { now.term > led.term && now.leader.is_some() });
             match tokio::time::timeout(ELECTION_TIMEOUT, gone).await {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(_)) => Err(TransferError::Stopped),

@@ -89,7 +89,7 @@ pub use checkpoint::CheckpointError;
 pub use codec::{DecodeError, term_of_vote, vote_in};
 pub use frozen_state::FrozenState;
 pub use in_flight::InFlightProposals;
-pub use in_sync::{Following, IN_SYNC_ENTRIES};
+pub use in_sync::{Following, IN_SYNC_ENTRIES, IN_SYNC_TIME};
 pub use leadership_transfer::TransferError;
 pub use membership::MembershipError;
 pub use network::PeerNetwork;

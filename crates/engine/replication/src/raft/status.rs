@@ -123,6 +123,11 @@ impl Replica {
         })
     }
 
+    /// Returns the members as of the last entry here, committed or not.
+    pub fn members(&self) -> Members {
+        self.raft_group().view.read(|view| Members::of(&view.members))
+    }
+
     /// Returns the current status of this replica.
     pub fn status(&self) -> ReplicaStatus {
         let view = self.raft_group().view.get();

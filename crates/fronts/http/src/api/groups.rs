@@ -16,6 +16,8 @@ use super::extract::{Json, Path};
 #[derive(Serialize, ToSchema)]
 pub(super) struct Groups {
     groups: Vec<ListedGroup>,
+    /// What the list lacks. Empty if it is complete.
+    omissions: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -29,10 +31,12 @@ struct ListedGroup {
 /// Lists the consumer groups with their lag.
 #[utoipa::path(get, path = "/v1/groups", tag = "groups", responses((status = 200, description = "Sorted.", body = Groups)))]
 pub(super) async fn list_groups(client: Client) -> Result<Json<Groups>> {
-    let groups = client.summary_of_counts(true).await?.groups.into_iter();
+    let summary = client.summary_of_counts(true).await?;
+    let omissions = summary.group_omissions();
+    let groups = summary.groups.into_iter();
     let groups =
         groups.map(|(name, counts)| ListedGroup { name, members: counts.members, lag_records: counts.lag_records });
-    Ok(Json(Groups { groups: groups.collect() }))
+    Ok(Json(Groups { groups: groups.collect(), omissions }))
 }
 
 #[derive(Serialize, ToSchema)]

@@ -1,4 +1,4 @@
-//! Schedules in which a partition is moved off a node and back to it. They need five nodes.
+//! Schedules with nodes that have no replica of a partition. Most move it off a node and back to it. They need five nodes.
 
 use std::sync::{Arc, Mutex};
 
@@ -32,6 +32,9 @@ const LINKS_END_MS: u64 = 4_000;
 /// Longer than an append waits for a link before it is made anew.
 const APPEND_WAITS_MS: u64 = 2_000;
 
+/// Less than the followers of a leader that is gone wait before an election.
+const HAND_OVER_MS: u64 = 200;
+
 const DELETED_KEY: u64 = 1;
 const OTHER_KEY: u64 = 2;
 
@@ -60,7 +63,7 @@ pub fn back_to_a_node_that_was_paused(world: &mut World) {
 fn deleted_meanwhile(world: &mut World, absence: Absence) -> Option<()> {
     let compacted = [("cleanup.policy", "compact"), ("max.compaction.lag.ms", "1"), ("delete.retention.ms", "0")];
     let partition = world.create_on(LED_BY_IT, &compacted)?;
-    world.write(DELETED_KEY, true)?;
+    world.write(DELETED_KEY, Some(b"v"))?;
     world.wait("the node has the key", |world| world.has_deleted_key(RETURNING))?;
     // The record must be on its disk.
     world.steps(1_000);
@@ -73,9 +76,9 @@ fn deleted_meanwhile(world: &mut World, absence: Absence) -> Option<()> {
     // What is sent on a link that is still open would arrive later.
     world.steps(LINKS_END_MS);
     world.move_to(partition, WITHOUT_IT)?;
-    world.write(DELETED_KEY, false)?;
+    world.write(DELETED_KEY, None)?;
     world.wait("the key and its tombstone are gone", |world| {
-        world.write(OTHER_KEY, true);
+        world.write(OTHER_KEY, Some(b"v"));
         world.steps(500);
         WITHOUT_IT.iter().all(|machine| !world.has_deleted_key(*machine))
     })?;
@@ -140,6 +143,80 @@ pub fn back_with_a_leader_that_missed_it(world: &mut World) {
     world.finish();
 }
 
+/// A follower's disk is full, so it falls behind while its node stays available. Every node has to know that, and that it
+/// has caught up later.
+pub fn follower_that_lags(world: &mut World) {
+    static LARGE: [u8; 16 << 10] = [7; _];
+    let Some(partition) = world.create_on(WITH_IT, &[]) else { return };
+    let [leader, behind, other] = WITH_IT;
+    let all_see = |world: &mut World, in_sync: &[Machine]| {
+        (1..=OPERATOR).all(|machine| world.in_sync_at(machine, partition).is_some_and(|seen| seen == in_sync))
+    };
+    let keep_replicas = Command::SetAutopilot { is_on: false };
+    world.on_node(OPERATOR, |node| async move { node.controller.submit(keep_replicas).await.ok() }).unwrap();
+    world.until("all replicas are in sync", |world| all_see(world, &WITH_IT));
+    let disk = world.host(behind).disk.clone();
+    // The node frees its reserve when the disk is full, so the disk is filled again and again.
+    for _ in 0..256 {
+        disk.fill();
+        world.write(OTHER_KEY, Some(&LARGE));
+    }
+    let is_known = |world: &mut World| {
+        disk.fill();
+        all_see(world, &[leader, other])
+    };
+    if !world.within(SOON_MS, is_known) {
+        for machine in 1..=OPERATOR {
+            let seen = world.in_sync_at(machine, partition);
+            note!("machine {machine} counts {seen:?} as in sync");
+        }
+        return world.history.object("lags_are_known", format!("machine {behind} counts as in sync on some node"));
+    }
+    // No node may forget the lag while the leader, and then a node without a replica, starts again.
+    for restarted in [leader, OPERATOR] {
+        world.crash(restarted, CrashMode::KeepAll);
+        world.start(restarted);
+        let is_forgotten = |world: &mut World| {
+            disk.fill();
+            (1..=OPERATOR).any(|at| world.in_sync_at(at, partition).is_some_and(|seen| seen.contains(&behind)))
+        };
+        if world.within(SOON_MS, is_forgotten) {
+            return world.history.object("lags_are_known", format!("the start of machine {restarted} hides the lag"));
+        }
+    }
+    disk.set_capacity(None);
+    world.until("all replicas are in sync again", |world| all_see(world, &WITH_IT));
+}
+
+/// A move takes the replica of the leader away. The node that the move names leads as soon as the move is done.
+pub fn off_the_leader(world: &mut World) {
+    let Some(partition) = world.create_on(WITH_IT, &[]) else { return };
+    for target in [[3, 2, RETURNING], [RETURNING, 1, 2], WITHOUT_IT] {
+        world.store(3);
+        world.move_to(partition, target);
+        if !world.within(HAND_OVER_MS, |world| world.leads(target[0])) {
+            return world.history.object("moves_are_carried_out", format!("machine {} does not lead", target[0]));
+        }
+    }
+    world.store(1);
+    world.finish();
+}
+
+/// Without an operator, a replica leaves a node whose disk stays full.
+pub fn off_a_full_disk(world: &mut World) {
+    let Some(partition) = world.create_on(WITH_IT, &[]) else { return };
+    let [_, full, _] = WITH_IT;
+    world.store(3);
+    let disk = world.host(full).disk.clone();
+    world.until("the replica has left the full disk", |world| {
+        disk.fill();
+        world.assignment(partition).is_some_and(|held| !held.holds(NodeId::new(full as u64)))
+    });
+    world.heal();
+    world.store(1);
+    world.finish();
+}
+
 fn topic() -> TopicName {
     TopicName::new("topic").unwrap()
 }
@@ -187,6 +264,15 @@ impl World {
         self.host(OPERATOR).router()?.image().assignment(partition).cloned()
     }
 
+    /// Returns the replicas that a node tells its clients are in sync.
+    fn in_sync_at(&mut self, machine: Machine, partition: TopicPartition) -> Option<Vec<Machine>> {
+        // The view reads the clock, which is simulated only on the node.
+        let view = self.on_node(machine, |node| async move { Some(node.client.cluster_view()) })?;
+        let id = |machine: Machine| NodeId::new(machine as u64);
+        let leader = self.leader().map(id);
+        Some(WITH_IT.into_iter().filter(|replica| view.is_in_sync(partition, leader, id(*replica))).collect())
+    }
+
     /// Begins a move. The returning node is unfenced just before, as it is when one of its heartbeats gets through.
     fn begin_move(&mut self, partition: TopicPartition, machines: [Machine; 3]) -> Option<()> {
         note!("the partition is moved to {machines:?}");
@@ -211,10 +297,10 @@ impl World {
     }
 
     /// Stores a value or a tombstone, through whichever node leads.
-    fn write(&mut self, key: u64, has_value: bool) -> Option<()> {
+    fn write(&mut self, key: u64, value: Option<&'static [u8]>) -> Option<()> {
         let write = move |node: Entrance| async move {
             let (mut batch, now) = (BatchBuilder::new(Compression::None), node.client.clock().now());
-            batch.append(now, Some(&key.to_be_bytes()), has_value.then_some(b"v"), NO_HEADERS).unwrap();
+            batch.append(now, Some(&key.to_be_bytes()), value, NO_HEADERS).unwrap();
             let batch = batch.finish().unwrap();
             let request = Append {
                 permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
