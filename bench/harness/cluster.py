@@ -116,11 +116,13 @@ def loopback_bytes() -> int:
 
 
 def three_nodes(binary: Path, data: Path, share: float) -> Rows:
-    """Measure three idle nodes, and then kill one."""
+    """Measure three idle nodes with a consumer group for each topic, and then kill one."""
     with started(binary, data, 3, int(20_000 * share)) as cluster:
         cluster.command(f"topic create busy --partitions {BUSY_PARTITIONS}")
         topics = cluster.create_idle(int(20_000 * share))
         seconds_until(lambda: cluster.command("cluster health"))
+        for number in range(topics):
+            cluster.command(f"group seek readers-{number} --topic idle-{number} --to start")
         time.sleep(IDLE_SECONDS)
         cpu = cluster.server.cpu_seconds()
         traffic = loopback_bytes()
