@@ -329,4 +329,9 @@ impl Router {
     pub fn node(&self) -> NodeId {
         self.node
     }
+
+    /// Returns all nodes of the cluster except this one.
+    pub(crate) fn other_nodes(&self) -> Vec<NodeId> {
+        self.image().nodes().map(|it| it.node).filter(|node| *node != self.node).collect()
+    }
 }

@@ -56,39 +56,29 @@ impl KnownLags {
     }
 }
 
-/// A link to another node that is not in its usual state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Link {
-    Silent,
-    /// One of the two nodes has just started or returned.
-    New,
-}
-
 /// The replicas that were not in sync at one moment.
 #[derive(Clone, Debug)]
 pub struct LaggingReplicas {
     known: Arc<Known>,
-    links: BTreeMap<NodeId, Link>,
+    /// The nodes that are silent, or whose link to this one is new because one of the two has just started or returned.
+    uncertain: BTreeSet<NodeId>,
     now: Instant,
 }
 
 impl LaggingReplicas {
     /// Returns whether the replica of a partition on a node lags behind its leader, or may do so.
     pub fn contains(&self, partition: TopicPartition, leader: Option<NodeId>, node: NodeId) -> bool {
-        if leader == Some(node) {
+        let Some(leader) = leader else { return true };
+        if leader == node {
             return false;
         }
         let counts = |until: Option<&Instant>| until.is_some_and(|until| self.now < *until);
         let is_reported = |scope: Scope| counts(self.known.lags.get(&(node, scope)));
-        if self.links.contains_key(&node) || is_reported(Scope::Partition(partition)) {
-            return true;
-        }
-        let Some(leader) = leader else { return false };
-        match self.links.get(&leader) {
-            Some(Link::Silent) => false,
-            Some(Link::New) => true,
-            None => is_reported(Scope::LedBy(leader)) || !counts(self.known.reporters.get(&leader)),
-        }
+        let is_leader_heard = !self.uncertain.contains(&leader) && counts(self.known.reporters.get(&leader));
+        !is_leader_heard
+            || self.uncertain.contains(&node)
+            || is_reported(Scope::Partition(partition))
+            || is_reported(Scope::LedBy(leader))
     }
 }
 
@@ -101,15 +91,10 @@ impl ClusterDescription {
         let known = Arc::clone(&self.known_lags.0.lock());
         let now = self.clock.instant();
         let is_new = |since: Instant| now < since + HELD_FOR && Some(since) > known.without_topics_until;
-        let mut links = BTreeMap::new();
-        for node in self.other_nodes() {
-            if self.is_silent(node) {
-                links.insert(node, Link::Silent);
-            } else if self.peers.connected_since(node).is_some_and(is_new) {
-                links.insert(node, Link::New);
-            }
-        }
-        Some(LaggingReplicas { known, links, now })
+        let is_uncertain =
+            |node: &NodeId| self.is_silent(*node) || self.peers.connected_since(*node).is_some_and(is_new);
+        let uncertain = self.router.other_nodes().into_iter().filter(is_uncertain).collect();
+        Some(LaggingReplicas { known, uncertain, now })
     }
 
     pub(super) fn is_silent(&self, node: NodeId) -> bool {
@@ -130,8 +115,9 @@ mod tests {
     const PARTITION: TopicPartition =
         TopicPartition { topic: TopicId::from_bytes([7; 16]), partition: PartitionId::new(0) };
 
-    fn lagging(known: &KnownLags, links: &[(NodeId, Link)], leader: NodeId, now: Instant) -> Vec<NodeId> {
-        let all = LaggingReplicas { known: Arc::clone(&known.0.lock()), links: links.iter().copied().collect(), now };
+    fn lagging(known: &KnownLags, uncertain: &[NodeId], leader: NodeId, now: Instant) -> Vec<NodeId> {
+        let uncertain = uncertain.iter().copied().collect();
+        let all = LaggingReplicas { known: Arc::clone(&known.0.lock()), uncertain, now };
         [OWN, LEADER, THIRD].into_iter().filter(|node| all.contains(PARTITION, Some(leader), *node)).collect()
     }
 
@@ -166,8 +152,18 @@ mod tests {
         known.note_report(LEADER, BTreeSet::new(), now);
         assert_eq!(lagging(&known, &[], LEADER, now), []);
         assert_eq!(lagging(&known, &[], LEADER, now + HELD_FOR), [OWN, THIRD], "after a pause");
-        assert_eq!(lagging(&known, &[(LEADER, Link::New)], LEADER, now), [OWN, THIRD]);
-        assert_eq!(lagging(&known, &[(THIRD, Link::New)], LEADER, now), [THIRD]);
-        assert_eq!(lagging(&known, &[(THIRD, Link::Silent)], LEADER, now), [THIRD]);
+        assert_eq!(lagging(&known, &[LEADER], LEADER, now), [OWN, THIRD]);
+        assert_eq!(lagging(&known, &[THIRD], LEADER, now), [THIRD]);
+    }
+
+    #[test]
+    fn a_lag_is_not_forgotten_while_no_leader_reports() {
+        let now = Clock::system().instant();
+        let known = KnownLags::default();
+        known.note_report(LEADER, BTreeSet::from([(THIRD, Scope::Partition(PARTITION))]), now);
+        let later = now + 2 * HELD_FOR;
+        assert!(lagging(&known, &[LEADER], LEADER, later).contains(&THIRD), "the leader is silent");
+        let all = LaggingReplicas { known: Arc::clone(&known.0.lock()), uncertain: BTreeSet::new(), now: later };
+        assert!(all.contains(PARTITION, None, THIRD), "no leader is known");
     }
 }

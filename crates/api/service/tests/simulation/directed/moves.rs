@@ -172,14 +172,17 @@ pub fn follower_that_lags(world: &mut World) {
         }
         return world.history.object("lags_are_known", format!("machine {behind} counts as in sync on some node"));
     }
-    // No node may forget the lag while the leader, and then a node without a replica, starts again.
+    // No node may forget the lag while the leader, and then a node without a replica, is down and starts again.
     for restarted in [leader, OPERATOR] {
-        world.crash(restarted, CrashMode::KeepAll);
-        world.start(restarted);
         let is_forgotten = |world: &mut World| {
             disk.fill();
             (1..=OPERATOR).any(|at| world.in_sync_at(at, partition).is_some_and(|seen| seen.contains(&behind)))
         };
+        world.crash(restarted, CrashMode::KeepAll);
+        if world.within(SOON_MS, is_forgotten) {
+            return world.history.object("lags_are_known", format!("the stop of machine {restarted} hides the lag"));
+        }
+        world.start(restarted);
         if world.within(SOON_MS, is_forgotten) {
             return world.history.object("lags_are_known", format!("the start of machine {restarted} hides the lag"));
         }
