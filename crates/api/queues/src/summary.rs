@@ -106,7 +106,7 @@ pub struct GroupSummary {
 impl Summary {
     /// Returns what the counts of the queues lack, as sentences.
     pub fn omissions(&self) -> Vec<String> {
-        let leaderless = self.topics.values().filter(|topic| topic.leaderless > 0).count();
+        let leaderless = self.topics_lacking_a_leader();
         let unread = self.queues.values().filter(|queue| !queue.unread.is_empty()).count();
         let why = if self.is_standby { "until this standby fails over" } else { "that could not be read in time" };
         let all = [
@@ -133,12 +133,16 @@ impl Summary {
         if self.lacks_groups {
             omissions.push("groups may be missing, because a coordinator has no leader that answers".to_owned());
         }
-        let leaderless = self.topics.values().filter(|topic| topic.leaderless > 0).count();
+        let leaderless = self.topics_lacking_a_leader();
         if leaderless > 0 {
             let topics = count(leaderless, "topic");
             omissions.push(format!("the lag may be too low in {topics} with a partition that has no leader"));
         }
         omissions
+    }
+
+    fn topics_lacking_a_leader(&self) -> usize {
+        self.topics.values().filter(|topic| topic.leaderless > 0).count()
     }
 
     fn add_conditions(&mut self, conditions: Conditions) {

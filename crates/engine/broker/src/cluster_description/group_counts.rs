@@ -14,7 +14,7 @@ use highwater_types::{FeatureLevel, NodeId, Offset, TopicId, TopicPartition};
 use prost::Message;
 
 use super::known_counts::digest_of;
-use super::{ClusterDescription, PartitionCounts, of_each};
+use super::{ClusterDescription, PartitionCounts, of_each, wire};
 use crate::coordinator;
 
 type Ends = BTreeMap<TopicId, Vec<LedPartition>>;
@@ -138,7 +138,7 @@ impl ClusterDescription {
         if request.with_read_topics && request.known_groups_digest != answer.groups_digest {
             let topics: BTreeSet<TopicId> =
                 groups.iter().flat_map(|it| it.positions.keys()).map(|at| at.topic).collect();
-            answer.read_topics = topics.into_iter().map(|topic| Bytes::copy_from_slice(&topic.to_bytes())).collect();
+            answer.read_topics = topics.into_iter().map(wire::topic_key).collect();
         }
         if request.with_led_groups {
             let ends = request.partitions.iter().cloned().filter_map(PartitionCounts::from_wire).collect();
@@ -169,6 +169,6 @@ impl ClusterDescription {
 }
 
 fn ends_in(ends: &Ends, topics: &[Bytes]) -> Vec<LedPartition> {
-    let topics = topics.iter().filter_map(|id| id.first_chunk().copied().map(TopicId::from_bytes));
+    let topics = topics.iter().filter_map(|key| wire::topic(key));
     topics.filter_map(|topic| ends.get(&topic)).flatten().cloned().collect()
 }

@@ -25,6 +25,14 @@ pub(crate) fn partition(key: &[u8]) -> Option<TopicPartition> {
     Some(partition_of(LogKey::from_bytes(key.try_into().ok()?)))
 }
 
+pub(crate) fn topic_key(topic: TopicId) -> Bytes {
+    Bytes::copy_from_slice(&topic.to_bytes())
+}
+
+pub(crate) fn topic(key: &[u8]) -> Option<TopicId> {
+    Some(TopicId::from_bytes(key.try_into().ok()?))
+}
+
 pub(super) fn node(report: &NodeReport) -> NodeDescription {
     NodeDescription {
         version: report.version.clone(),
@@ -33,7 +41,7 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         data_total_bytes: report.data_total_bytes,
         data_floor_bytes: report.data_floor_bytes,
         is_disk_full: report.is_disk_full,
-        full_topics: report.full_topics.iter().map(|id| id.to_bytes().to_vec().into()).collect(),
+        full_topics: report.full_topics.iter().copied().map(topic_key).collect(),
         leaders: report.leaders,
         cpu_seconds: report.usage.cpu_seconds,
         rss_bytes: report.usage.rss_bytes,
@@ -57,12 +65,7 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         data_total_bytes: described.data_total_bytes,
         data_floor_bytes: described.data_floor_bytes,
         is_disk_full: described.is_disk_full,
-        full_topics: described
-            .full_topics
-            .iter()
-            .filter_map(|id| id.as_ref().try_into().ok())
-            .map(TopicId::from_bytes)
-            .collect(),
+        full_topics: described.full_topics.iter().filter_map(|key| topic(key)).collect(),
         leaders: described.leaders,
         usage: Usage {
             cpu_seconds: described.cpu_seconds,

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::{ControlRequest, DiskReport, DiskReportTaken};
-use highwater_types::{FeatureLevel, NodeId, TopicId};
+use highwater_types::{FeatureLevel, NodeId};
 use tokio::time::{sleep, timeout};
 
+use crate::cluster_description::wire;
 use crate::disk_gate::{DiskGate, FullDisk};
 use crate::peer::Peers;
 use crate::router::Router;
@@ -26,7 +26,7 @@ pub(super) async fn run(router: Router, peers: Peers) {
     router.until(|image| image.feature_level() >= FeatureLevel::FIFTEEN && image.nodes().count() > 1).await;
     let (gate, mut sent) = (router.disk_gate(), None);
     for round in (0..REPEAT_ROUNDS).cycle() {
-        let others: Vec<NodeId> = router.image().nodes().map(|it| it.node).filter(|it| *it != router.node()).collect();
+        let others = router.other_nodes();
         gate.review_others(others.iter().copied().filter(|node| !peers.is_connected(*node)).collect());
         router.shortage().review_others();
         let is_short = router.shortage().is_here();
@@ -44,7 +44,7 @@ pub(super) async fn run(router: Router, peers: Peers) {
 fn report_of(gate: &DiskGate, is_short_of_memory: bool) -> DiskReport {
     DiskReport {
         is_disk_full: gate.check().is_err(),
-        full_topics: gate.full_topics().iter().map(|topic| Bytes::copy_from_slice(&topic.to_bytes())).collect(),
+        full_topics: gate.full_topics().iter().copied().map(wire::topic_key).collect(),
         move_bytes: gate.move_bytes(),
         is_short_of_memory,
     }
@@ -52,7 +52,7 @@ fn report_of(gate: &DiskGate, is_short_of_memory: bool) -> DiskReport {
 
 pub(super) fn take(router: &Router, from: NodeId, report: &DiskReport) -> DiskReportTaken {
     router.shortage().note_other(from, if report.is_short_of_memory { VALID_ROUNDS } else { 0 });
-    let topics = report.full_topics.iter().filter_map(|id| id.first_chunk().copied().map(TopicId::from_bytes));
+    let topics = report.full_topics.iter().filter_map(|key| wire::topic(key));
     let topics = (!report.is_disk_full).then(|| topics.collect());
     let disk = FullDisk { topics, move_bytes: report.move_bytes, reviews: VALID_ROUNDS };
     router.disk_gate().note_other(from, (report.is_disk_full || !report.full_topics.is_empty()).then_some(disk));

@@ -236,10 +236,7 @@ impl ReassignmentExecutor {
             Action::TransferLeadership { to } if !self.disk_space.is_available_at(to, partition.topic).await => {
                 tracing::debug!(group, %to, "leadership is not transferred to a node whose disk is full");
             }
-            Action::TransferLeadership { to } => match self.transfer_leader(Some(partition), &replica, to).await {
-                Ok(()) => tracing::info!(group, %to, "transferred leadership"),
-                Err(error) => tracing::debug!(group, %to, %error, "leadership transfer failed; trying again"),
-            },
+            Action::TransferLeadership { to } => self.hand_over(partition, &replica, to).await,
             Action::MatchMembers => self.match_members(partition, &replica, generation).await,
         }
     }
@@ -283,7 +280,12 @@ impl ReassignmentExecutor {
         let image = Arc::clone(&self.controller.image().borrow());
         let next =
             self.better_partition_leader(&image, partition.topic, assignment, &replica.status(), &BTreeSet::new());
-        let Some(to) = next else { return };
+        if let Some(to) = next {
+            self.hand_over(partition, replica, to).await;
+        }
+    }
+
+    async fn hand_over(&self, partition: TopicPartition, replica: &Replica, to: NodeId) {
         match self.transfer_leader(Some(partition), replica, to).await {
             Ok(()) => tracing::info!(group = replica.group(), %to, "transferred leadership"),
             Err(error) => tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred"),

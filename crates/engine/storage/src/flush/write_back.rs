@@ -38,7 +38,11 @@ struct Part<'a> {
     range: Range<u64>,
 }
 
-impl Part<'_> {
+impl<'a> Part<'a> {
+    fn unwritten(dirty: &'a DirtyFile) -> Self {
+        Self { path: &dirty.path, file: &*dirty.file, range: dirty.file.unwritten() }
+    }
+
     const fn bytes(&self) -> u64 {
         self.range.end - self.range.start
     }
@@ -108,22 +112,17 @@ pub(crate) fn sync_beside_appends(path: &Path, file: &dyn DiskFile, range: Range
 impl Shared {
     /// Has the disk begin with all pending bytes of the files at once. A failure poisons the data directory.
     pub(super) fn start_write_back(&self, files: &[DirtyFile]) -> Result<(), Poisoned> {
-        let start = |dirty: &DirtyFile| dirty.file.start_write_back(dirty.file.unwritten());
-        files.iter().try_for_each(|dirty| self.check_write_back(dirty, start(dirty)))
+        let started = files.iter().try_for_each(|dirty| Part::unwritten(dirty).start_write_back());
+        started.map_err(|error| self.poison.set(error))
     }
 
     /// Writes the pending bytes of the files, and keeps only a part of them in the disk's queue, but no less than
     /// `queued_bytes_min`. Blocks. A failure poisons the data directory.
     pub(super) fn pace_write_back(&self, files: &[DirtyFile], queued_bytes_min: u64) -> Result<(), Poisoned> {
-        let parts =
-            files.iter().map(|dirty| Part { path: &dirty.path, file: &*dirty.file, range: dirty.file.unwritten() });
-        let pieces = pace(parts.collect(), queued_bytes_min).map_err(|error| self.poison.set(error))?;
+        let parts = files.iter().map(Part::unwritten).collect();
+        let pieces = pace(parts, queued_bytes_min).map_err(|error| self.poison.set(error))?;
         lock(&self.counts).paced_writes += pieces;
         Ok(())
-    }
-
-    fn check_write_back(&self, dirty: &DirtyFile, result: io::Result<()>) -> Result<(), Poisoned> {
-        result.map_err(|error| self.poison.set(FileError::io(FileStep::Sync, &dirty.path)(error)))
     }
 }
 
