@@ -294,8 +294,9 @@ impl ClusterDescription {
         if request.with_holes {
             self.add_holes(&mut replicas);
         }
-        // The report of the node visits all its partitions, and a question about a few of them has no use for it.
-        let node = request.keys.is_empty().then(|| self.own().ok()).flatten();
+        // The report of the node visits all its partitions. A question about a few of them, or for counts, has no use for it.
+        let is_for_counts = request.with_led_partitions || request.with_led_groups || request.with_read_topics;
+        let node = if request.keys.is_empty() && !is_for_counts { self.own().ok() } else { None };
         let is_leaving = self.departure.is_near(self.clock.instant());
         let mut led_partitions = Vec::new();
         let mut led_digests = Vec::new();
@@ -387,12 +388,7 @@ impl ClusterDescription {
 
     /// Returns the other nodes that this node is connected to. Waiting for unreachable ones would be useless.
     fn others(&self) -> BTreeSet<NodeId> {
-        self.other_nodes().into_iter().filter(|node| self.peers.is_connected(*node)).collect()
-    }
-
-    /// Returns all nodes of the cluster except this one.
-    fn other_nodes(&self) -> Vec<NodeId> {
-        self.router.image().nodes().map(|it| it.node).filter(|node| *node != self.router.node()).collect()
+        self.router.other_nodes().into_iter().filter(|node| self.peers.is_connected(*node)).collect()
     }
 
     /// Returns those of the [others](Self::others) that hold a replica of one of these partitions.

@@ -217,13 +217,12 @@ impl ClusterDescription {
 
     pub(super) fn led_partitions(&self, with_holes: bool) -> Vec<LedPartition> {
         let counts_of = |held: Held| match held {
-            Held::Open(handle) if !handle.leadership().serves_writes => None,
             Held::Open(handle) => handle.scope().call(|| PartitionCounts::of(&handle, with_holes)),
             Held::Dormant(summary) if with_holes => Some(summary.counts.clone()),
             Held::Dormant(summary) => Some(PartitionCounts { holes: Holes::default(), ..summary.counts.clone() }),
         };
-        let held = self.router.held_partitions().into_iter();
-        held.filter_map(|(id, held)| Some(counts_of(held)?.into_wire(id))).collect()
+        let led = self.router.led_partitions().into_iter();
+        led.filter_map(|(id, held)| Some(counts_of(held)?.into_wire(id))).collect()
     }
 }
 

@@ -45,7 +45,7 @@ impl ClusterDescription {
             let report = if is_planted(Bug::LagNotReported) { LagReport::default() } else { report };
             let request = ControlRequest { kind: Some(Ask::LagReport(report)) };
             // A request waits for its link, so a node that is about to connect gets this report.
-            let others = self.other_nodes();
+            let others = self.router.other_nodes();
             let asked = others.into_iter().map(|node| self.peers.ask(node, request.clone()));
             let _repeated_in_the_next_round = timeout_at(next_round, join_all(asked)).await;
             sleep_until(next_round).await;
@@ -55,7 +55,7 @@ impl ClusterDescription {
     /// Visits only the Raft groups that are awake. The followers of the others have all entries, or their nodes are silent.
     fn find_lags(&self, network: &PeerNetwork) -> BTreeSet<Lag> {
         let all = Scope::LedBy(self.router.node());
-        let silent = self.other_nodes().into_iter().filter(|node| self.is_silent(*node));
+        let silent = self.router.other_nodes().into_iter().filter(|node| self.is_silent(*node));
         let mut lags: BTreeSet<Lag> = silent.map(|node| (node, all)).collect();
         for partition in network.awake_leaders().into_iter().map(partition_of) {
             let Some(handle) = self.router.held_partition(partition).and_then(Held::open) else { continue };

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, ReadError};
-use highwater_types::{Offset, TopicPartition};
+use highwater_types::{Offset, TopicId, TopicPartition};
 
 use super::supervise::Failures;
 use super::topic_selection::TopicSelection;
 use crate::cluster_description::ClusterDescription;
 use crate::partition::PartitionHandle;
-use crate::router::Router;
+use crate::router::{Held, Router};
 
 /// Runs a round after each pause, and at once after a round that had work.
 pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: Failures, pause: Duration) {
@@ -21,7 +21,7 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
     loop {
         let (mut has_worked, mut result) = (false, Ok(()));
         let compacted = topics.of(&router.image(), |settings| settings.compaction().is_some());
-        for (id, handle) in router.open_partitions_where(|id, _| compacted.contains(&id.topic)) {
+        for (id, handle) in open_partitions_of(&router, compacted) {
             let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
             let Some(policy) = policy else { continue };
             match handle.scope().run(compact(&cluster, id, &handle, policy)).await {
@@ -36,6 +36,19 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
             tokio::time::sleep(pause).await;
         }
     }
+}
+
+/// Looks the partitions up, because a node may have thousands of others.
+fn open_partitions_of(router: &Router, topics: &BTreeSet<TopicId>) -> Vec<(TopicPartition, PartitionHandle)> {
+    let image = router.image();
+    let mut open = Vec::new();
+    for topic in topics.iter().filter_map(|id| image.topic_by_id(*id)) {
+        for (partition, _) in topic.numbered_partitions() {
+            let id = TopicPartition { topic: topic.id, partition };
+            open.extend(router.held_partition(id).and_then(Held::open).map(|handle| (id, handle)));
+        }
+    }
+    open
 }
 
 /// Runs one pass over a partition, and returns whether it had work.

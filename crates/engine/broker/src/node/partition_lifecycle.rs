@@ -22,6 +22,7 @@ use super::partitions::{SettledMark, Withdrawals};
 use super::supervise::{Failures, NodeFailure};
 use crate::clock::Clock;
 use crate::coordinator::Coordinator;
+use crate::pace::{Pace, VISITS_PER_CHECK};
 use crate::partition::Partition;
 use crate::planted::{self, Site};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure};
@@ -275,9 +276,20 @@ async fn bootstrap_late(
 /// Writes the checkpoints of all partitions together while many are busy. Never returns.
 pub(super) async fn share_checkpoints(router: Router, network: PeerNetwork, flusher: Arc<Flusher>, pause: Duration) {
     let mut ticks = ticks(pause);
+    let mut pace = Pace::default();
+    let mut last_counts = flusher.counts();
+    let mut were_ahead = false;
     loop {
         ticks.tick().await;
+        let counts = flusher.counts();
+        let has_written = counts != last_counts;
+        last_counts = counts;
+        // A partition that is missed here writes its own checkpoint.
+        if !pace.is_due(router.open_count() / VISITS_PER_CHECK, has_written || were_ahead) {
+            continue;
+        }
         let ahead = router.open_partitions_where(|_, partition| partition.replica().is_ahead_of_checkpoint());
+        were_ahead = !ahead.is_empty();
         let ahead = ahead.into_iter().map(|(_, partition)| partition.replica().clone()).collect();
         network.share_checkpoints(ahead, Arc::clone(&flusher)).await;
     }

@@ -157,8 +157,18 @@ impl Router {
 
     /// Returns all partitions with records on this node, sorted by id.
     pub fn held_partitions(&self) -> Vec<(TopicPartition, Held)> {
+        self.held_partitions_where(|_| true)
+    }
+
+    /// Returns those of them that this node leads. It is the only replica of a dormant one.
+    pub(crate) fn led_partitions(&self) -> Vec<(TopicPartition, Held)> {
+        self.held_partitions_where(|handle| handle.leadership().serves_writes)
+    }
+
+    fn held_partitions_where(&self, is_wanted: impl Fn(&PartitionHandle) -> bool) -> Vec<(TopicPartition, Held)> {
         let table = self.partitions.borrow();
-        let open = table.open.iter().filter_map(|(id, open)| Some((*id, Held::Open(open.partition()?.clone()))));
+        let open = table.open.iter().filter_map(|(id, open)| Some((*id, open.partition()?)));
+        let open = open.filter(|(_, handle)| is_wanted(handle)).map(|(id, handle)| (id, Held::Open(handle.clone())));
         let dormant = table.summaries().map(|(id, summary)| (id, Held::Dormant(Arc::clone(summary))));
         let mut held: Vec<_> = open.chain(dormant).collect();
         drop(table);
