@@ -339,7 +339,7 @@ impl<'a> Checks<'a> {
                 format!(": it has stopped on its nodes [{}]", node_list(stopped)),
                 self.advice_for_stopped(&key.to_bytes()),
             )
-        } else if silent > replicas.len() / 2 {
+        } else if 2 * silent >= replicas.len() {
             (
                 format!(": {silent} of its nodes [{assignment}] do not answer"),
                 "bring back a majority of its nodes; until then it accepts no records. If they are lost, see \

@@ -122,6 +122,16 @@ fn groups_without_a_leader_are_named() {
 }
 
 #[test]
+fn one_silent_node_of_two_explains_a_missing_leader() {
+    let mut image = image();
+    let mut reports = reports();
+    assign(&mut image, Assignment::new(vec![node(1), node(2)]));
+    reports.remove(&node(1));
+    let found = problems(&image, &reports, &MoveAges::new(), None);
+    assert!(found.iter().any(|problem| problem.text.contains("1 of its nodes [1,2] do not answer")), "{found:?}");
+}
+
+#[test]
 fn full_disks_explain_a_missing_leader_if_they_leave_no_majority() {
     let mut reports = reports();
     reports.values_mut().for_each(|report| report.replicas.as_mut().unwrap().truncate(1));
