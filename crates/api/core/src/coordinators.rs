@@ -70,7 +70,7 @@ pub async fn node_of(service: &Service, name: &str) -> Result<Option<NodeId>> {
         return Ok(service.cluster_description.is_reachable(leader).then_some(leader));
     }
     let replicas = service.cluster_description.replicas(Some(vec![id])).await;
-    Ok(replicas.leader(id).map(|(leader, _)| leader))
+    Ok(replicas.shown_leader(id, &service.router.image()).map(|(leader, _)| leader))
 }
 
 /// Returns a coordinator if this node leads it.

@@ -14,7 +14,7 @@ use highwater_groups::queue::{EntryState, GroupId, Queue};
 use highwater_proto::{methods, v1};
 use highwater_routing::topology::QUEUE_GROUP;
 use highwater_types::batch::Record;
-use highwater_types::{FeatureLevel, Offset, OffsetRange, Timestamp, TopicName, TopicPartition};
+use highwater_types::{FeatureLevel, NodeId, Offset, OffsetRange, Timestamp, TopicName, TopicPartition};
 
 use crate::partitions::LedPartition;
 use crate::records::stored_within;
@@ -87,9 +87,11 @@ impl QueueService {
         let others =
             node.ask_other_nodes(FeatureLevel::SIXTEEN, methods::LIST_QUEUE_CONDITIONS, &request, NODE_TIMEOUT);
         let (mut all, (answers, silent)) = tokio::join!(self.led_conditions(), others);
-        all.is_incomplete |= !silent.is_empty() || answers.iter().any(|answer| answer.is_incomplete);
-        all.is_incomplete |=
-            self.router.image().feature_level() < FeatureLevel::SIXTEEN && self.router.image().nodes().count() > 1;
+        // The partitions of a fenced node have other leaders, or count as having none.
+        let image = self.router.image();
+        all.is_incomplete |= silent.into_iter().any(|node| image.is_available(NodeId::new(node)));
+        all.is_incomplete |= answers.iter().any(|answer| answer.is_incomplete);
+        all.is_incomplete |= image.feature_level() < FeatureLevel::SIXTEEN && image.nodes().count() > 1;
         all.queues.extend(answers.into_iter().flat_map(|answer| answer.conditions));
         all
     }

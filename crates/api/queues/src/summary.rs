@@ -120,7 +120,7 @@ impl Summary {
             (unread > 0, format!("delayed messages count as waiting in {} {why}", count(unread, "queue"))),
             (
                 self.lacks_conditions,
-                "ages, dead letters and stuck consumers are missing for queues whose node is busy or not upgraded"
+                "ages, dead letters and stuck consumers are missing for queues whose node is busy, down or not upgraded"
                     .to_owned(),
             ),
         ];

@@ -7,6 +7,7 @@ mod bucket;
 mod catch_up;
 mod clients;
 mod compaction;
+mod dead_node;
 mod failover;
 mod formation;
 mod full_disk;

@@ -227,7 +227,7 @@ impl Router {
         }
         // The preferred leader leads unless it is fenced; then another replica knows the leader.
         let image = self.image.borrow();
-        let answers = |node: &&NodeId| image.member(**node).is_some_and(|member| !member.is_fenced);
+        let answers = |node: &&NodeId| image.is_available(**node);
         let replicas = &assignment.replicas;
         match replicas.iter().find(answers).or_else(|| replicas.first()) {
             Some(instead) => Err(RouteError::Elsewhere { topic, partition, instead: *instead }),

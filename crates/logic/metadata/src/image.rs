@@ -114,6 +114,11 @@ impl MetadataImage {
         self.members.get(&node)
     }
 
+    /// Returns whether a node belongs to the cluster and is not fenced.
+    pub fn is_available(&self, node: NodeId) -> bool {
+        self.member(node).is_some_and(|member| !member.is_fenced)
+    }
+
     /// Returns the node with a data directory.
     pub fn member_by_uuid(&self, uuid: NodeUuid) -> Option<&Member> {
         self.members.values().find(|member| member.registration.uuid == uuid)

@@ -86,7 +86,7 @@ impl ClusterView {
 
     /// Returns whether a node belongs to the cluster and is not fenced.
     pub fn is_available(&self, node: NodeId) -> bool {
-        self.image.member(node).is_some_and(|member| !member.is_fenced)
+        self.image.is_available(node)
     }
 
     /// Returns whether the replica of a partition on a node is available, and does not lag behind its leader.

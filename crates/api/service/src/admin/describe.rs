@@ -32,7 +32,7 @@ fn partition_of(
     replicas: &Replicas,
     has_status: bool,
 ) -> v1::Partition {
-    let leader = replicas.leader(key);
+    let leader = replicas.shown_leader(key, &service.router.image());
     let best = replicas.best(key);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect::<Vec<_>>();
     let status = |node: NodeId| replica_status_of(key, node, replicas);

@@ -68,7 +68,7 @@ impl ClusterDescription {
         let serving = |id: &TopicPartition| replicas.led(*id).map(|(leader, report)| (*id, leader, report.term));
         self.remote_leaders.note(unknown.iter().filter_map(serving), self.clock.instant());
         let image = self.router.image();
-        let answered = unknown.into_iter().filter_map(|id| Some((id, replicas.leader(id)?)));
+        let answered = unknown.into_iter().filter_map(|id| Some((id, replicas.shown_leader(id, &image)?)));
         leaders.extend(answered.filter(|(id, (leader, _))| has_replica(&image, *id, *leader)));
         leaders
     }
@@ -93,7 +93,7 @@ impl ClusterDescription {
                     if led.leader.is_none_or(|leader| !up.contains(&leader)) {
                         handle.replica().note_wanted();
                     }
-                    led.leader.map(|leader| (leader, led.epoch))
+                    led.leader.filter(|leader| image.is_available(*leader)).map(|leader| (leader, led.epoch))
                 }
                 None => remembered
                     .get(&id)
@@ -109,7 +109,7 @@ impl ClusterDescription {
     }
 
     fn is_up(&self, image: &MetadataImage, node: NodeId) -> bool {
-        self.is_reachable(node) && image.member(node).is_some_and(|member| !member.is_fenced)
+        self.is_reachable(node) && image.is_available(node)
     }
 
     pub(crate) fn take_leader_report(&self, from: NodeId, report: &LeaderReport) -> LeaderReportTaken {

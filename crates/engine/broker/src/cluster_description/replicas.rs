@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_metadata::MetadataImage;
 use highwater_types::open_transaction::OpenTransaction;
 use highwater_types::{LeaderEpoch, LogIndex, NodeId, Offset, OffsetRange, Term, TopicPartition};
 
@@ -103,6 +104,12 @@ impl Replicas {
         }
         let newest = self.0.get(&key)?.values().max_by_key(|report| report.term)?;
         Some((newest.leader?, newest.term.into()))
+    }
+
+    /// Returns the leader to show to clients. Without a majority no election takes place, so the last replicas go on naming a
+    /// leader whose node is gone.
+    pub fn shown_leader(&self, key: TopicPartition, image: &MetadataImage) -> Option<(NodeId, LeaderEpoch)> {
+        self.leader(key).filter(|(leader, _)| self.is_served(key) || image.is_available(*leader))
     }
 
     /// Returns the report that is most up to date about a partition.

@@ -105,7 +105,7 @@ fn bootstrap(image: &MetadataImage, assignment: &Assignment, node: NodeId) -> Bo
     if assignment.generation != 0 || !replicas.contains(&node) {
         return Bootstrap::Wait;
     }
-    let answers = |node: NodeId| image.member(node).is_some_and(|member| !member.is_fenced);
+    let answers = |node: NodeId| image.is_available(node);
     match replicas.iter().copied().find(|replica| *replica == node || answers(*replica)) {
         Some(first) if first == node => Bootstrap::Now(replicas.clone()),
         _ => Bootstrap::Fallback(replicas.clone()),

@@ -34,7 +34,7 @@ impl Router {
         // Each stopped replica names the next one, so that a client reaches all of them.
         let later = replicas.iter().skip_while(|node| **node != self.node);
         let mut others = later.chain(replicas).copied().filter(|node| *node != self.node);
-        let instead = others.find(|node| image.member(*node).is_some_and(|member| !member.is_fenced));
+        let instead = others.find(|node| image.is_available(*node));
         let topic = image.topic_by_id(id.topic)?.name.clone();
         Some(RouteError::Stopped { topic, partition: id.partition, node: self.node, instead })
     }
