@@ -64,6 +64,20 @@ impl CachedDisk {
         counters.split_whitespace().nth(15).and_then(|count| count.parse().ok()).expect("the count of flushes")
     }
 
+    /// Returns whether this kernel's `syncfs` flushes the cache of the device even if nothing has changed.
+    ///
+    /// # Panics
+    /// If the filesystem cannot be synced.
+    #[must_use]
+    pub fn is_flushed_by_every_syncfs(&self) -> bool {
+        // The first calls still write the journal of the new filesystem.
+        (0..20).all(|_| {
+            let before = self.flushes();
+            self.run("sync -f data").expect("the filesystem is synced");
+            self.flushes() > before
+        })
+    }
+
     /// Takes all free space, as another program might. Most of it is only allocated, which costs no memory.
     ///
     /// # Panics

@@ -232,6 +232,9 @@ fn xfs_loses_records_if_syncfs_is_not_followed_by_a_flush() {
     use highwater_storage::planted::{Bug, plant};
 
     let Some((disk, _)) = set_up("xfs") else { return };
+    if disk.is_flushed_by_every_syncfs() {
+        return skip("a missing flush after syncfs", "this kernel's XFS flushes the device in every syncfs");
+    }
     plant(Some(Bug::DeviceCacheNotFlushed));
     assert!((0..10).any(|_| lost_in_a_cut(&disk, Path::RecycledSegments, 2_000) > 0));
 }
