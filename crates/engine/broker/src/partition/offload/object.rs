@@ -3,10 +3,11 @@
 use highwater_tier::{ObjectBuilder, Stored};
 use highwater_types::batch::{self, BatchHeader};
 use highwater_types::{Offset, OffsetRange, Timestamp};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{OffloadError, Result};
 use crate::partition::{ReadError, Reader};
-use crate::runtime::blocking;
+use crate::runtime::{PanicScope, blocking};
 
 /// The size at which an object is complete.
 pub(super) const OBJECT_BYTES: u32 = 64 << 20;
@@ -31,7 +32,11 @@ impl Reader {
     /// Returns an object with the first batches of a range.
     pub(super) async fn object_of(&self, range: OffsetRange, content: Content, now: Timestamp) -> Result<Built> {
         let reader = self.clone();
-        let built = blocking(move || reader.build_object(range, content, now)).await.map_err(|_| ReadError::Stopped)?;
+        let building = blocking(move || reader.build_object(range, content, now));
+        // The checksums of an object take tens of milliseconds, and the threads of the bucket give way to producers.
+        let scope = PanicScope::current().unwrap_or_default();
+        let task = AbortOnDropHandle::new(self.folder()?.bucket().spawn(scope.run(building)));
+        let Ok(Some(Ok(built))) = task.await else { return Err(ReadError::Stopped.into()) };
         match &built {
             Err(OffloadError::Read(ReadError::Storage(highwater_storage::ReadError::Corrupt(damage)))) => {
                 crate::scrub::report(&self.replica, damage).await;
