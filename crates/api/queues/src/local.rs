@@ -8,8 +8,6 @@ mod records;
 mod settle;
 mod take;
 
-use std::sync::Arc;
-
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_api_core::Result;
@@ -45,13 +43,13 @@ pub struct LocalQueue {
 
 #[derive(Clone)]
 enum Medium {
-    Log(Arc<PartitionHandle>),
+    Log(PartitionHandle),
     Memory(MemoryQueue),
 }
 
 impl LocalQueue {
     pub fn new(partition: PartitionHandle, group: GroupId, worker: WorkerId) -> Self {
-        Self { medium: Medium::Log(Arc::new(partition)), group, worker }
+        Self { medium: Medium::Log(partition), group, worker }
     }
 
     /// Returns the queue for the node itself, which is a worker with the name of the group.

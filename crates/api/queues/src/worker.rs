@@ -6,7 +6,7 @@ mod gather;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -26,6 +26,10 @@ use crate::limits::ANSWER_BYTES;
 use crate::local::NO_NAME;
 use crate::outcomes::{partition_of, refused};
 use crate::{QueueService, token};
+
+/// The names in a call that concerns no queue group. Each addition to a stream is such a call, so they are created once.
+static NO_NAMES: LazyLock<Result<(GroupId, WorkerId)>> =
+    LazyLock::new(|| Ok((GroupId::new(NO_NAME)?, WorkerId::new(NO_NAME)?)));
 
 /// The most messages of one answer.
 pub(crate) const MESSAGES_MAX: usize = 1_000;
@@ -122,7 +126,7 @@ impl Worker {
         }
         let (group, name) = match names {
             Some(names) => names,
-            None => (GroupId::new(NO_NAME)?, WorkerId::new(NO_NAME)?),
+            None => NO_NAMES.clone()?,
         };
         let service = service.clone();
         let terms = Terms::default();

@@ -66,7 +66,7 @@ pub use journal::{JournalOptions, PendingCopy};
 use lane::Lane;
 pub(crate) use lane::WriteSize;
 use open_files::QueuedFiles;
-pub(crate) use open_files::{OpenFiles, PooledAppend, SegmentFile};
+pub(crate) use open_files::{OpenFiles, PooledAppend, SegmentFile, Slices};
 use shared_sync::SharedSync;
 use syncs::FilesystemSyncs;
 pub(crate) use write_back::{sync_beside_appends, write_in_pieces};

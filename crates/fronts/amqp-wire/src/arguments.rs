@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_routing::message::shared_name;
 use highwater_routing::table::Table;
 use highwater_routing::table::encoding::{Field, Malformed, put_name, take_name};
 
@@ -88,8 +89,13 @@ macro_rules! arguments {
 }
 
 arguments!(Field::take, Field::put: u8, u16, u32, u64, MethodId, Bytes => len, Table => size);
-arguments!(take_owned_name, put_name: String => len, Arc<str> => len);
+arguments!(take_owned_name, put_name: String => len);
+arguments!(take_shared_name, put_name: Arc<str> => len);
 
-fn take_owned_name<T: for<'a> From<&'a str>>(rest: &mut &[u8]) -> Result<T, Malformed> {
-    take_name(rest).map(T::from)
+fn take_owned_name(rest: &mut &[u8]) -> Result<String, Malformed> {
+    take_name(rest).map(str::to_owned)
+}
+
+fn take_shared_name(rest: &mut &[u8]) -> Result<Arc<str>, Malformed> {
+    take_name(rest).map(shared_name)
 }

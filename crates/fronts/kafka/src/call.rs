@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use highwater_service::Client;
 
 use super::api::Api;
@@ -119,17 +119,10 @@ pub(super) struct Envelope {
 impl Envelope {
     /// Assembles the whole answer.
     pub(super) fn seal(self, body: Writer) -> Outcome {
-        let mut pieces = body.into_pieces();
-        let head_bytes = size_of::<i32>() + usize::from(self.is_flexible);
-        let length = head_bytes + pieces.iter().map(Bytes::len).sum::<usize>();
-        let mut head = BytesMut::with_capacity(size_of::<i32>() + head_bytes);
+        let no_tags: &[u8] = if self.is_flexible { &[0] } else { &[] };
+        let length = size_of::<i32>() + no_tags.len() + body.size_bytes();
         // Answers are limited to far less.
-        head.put_i32(i32::try_from(length).unwrap_or(i32::MAX));
-        head.put_i32(self.correlation);
-        if self.is_flexible {
-            head.put_u8(0);
-        }
-        pieces.insert(0, head.freeze());
-        Outcome::Answer(pieces)
+        let length = i32::try_from(length).unwrap_or(i32::MAX);
+        Outcome::Answer(body.into_pieces_after([&length.to_be_bytes(), &self.correlation.to_be_bytes(), no_tags]))
     }
 }

@@ -22,6 +22,7 @@ use highwater_runtime::Seldom;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::Connection;
 use highwater_service::{Origin, RequestHead};
+use smallvec::SmallVec;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -221,8 +222,11 @@ async fn answer(mut sending: WriteHalf, mut pending: mpsc::Receiver<Pending>) ->
 /// Sends the pieces without copying, many per system call.
 async fn send(sending: &mut WriteHalf, mut pieces: VecDeque<Bytes>) -> io::Result<()> {
     while !pieces.is_empty() {
-        let slices: Vec<IoSlice<'_>> = pieces.iter().take(SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();
-        let Ok(written) = timeout(SEND_TIMEOUT, sending.write_vectored(&slices)).await else {
+        let slices: SmallVec<[IoSlice<'_>; 1]> =
+            pieces.iter().take(SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();
+        let written = timeout(SEND_TIMEOUT, sending.write_vectored(&slices)).await;
+        drop(slices);
+        let Ok(written) = written else {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the client is not reading its responses"));
         };
         let mut written = written?;

@@ -8,6 +8,7 @@
 //!
 //! Invariant: the batches for a partition enter its log in the order of the connection's requests.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use highwater_proto::v1::Acks;
@@ -92,7 +93,7 @@ fn unanswered(queued: &Topics<Queued>) -> Outcome {
 }
 
 async fn answer(queued: Topics<Queued>, timeout: Duration, form: Form) -> Outcome {
-    let mut deadline = Box::pin(sleep(timeout));
+    let mut deadline = pin!(sleep(timeout));
     let mut decided = Vec::with_capacity(queued.len());
     // The last batch is usually decided last. Waiting in the order of the request would wake this task for each batch.
     for (topic, partitions) in queued.into_iter().rev() {

@@ -5,6 +5,9 @@ use highwater_types::RecordId;
 
 use crate::error::Error;
 
+/// A small entry fits into this, so that its buffer need not grow several times.
+const USUAL_ENTRY_BYTES: usize = 256;
+
 /// Answers that the connection has not been given yet.
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
@@ -27,6 +30,11 @@ fn digits(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
 }
 
 impl Reply {
+    /// Returns an empty reply for entries, whose number has to be written before them.
+    pub(crate) fn new_part(&self) -> Self {
+        Self { bytes: Vec::with_capacity(USUAL_ENTRY_BYTES), permits: Vec::new(), is_resp3: self.is_resp3 }
+    }
+
     fn line(&mut self, marker: u8, parts: &[&[u8]]) -> &mut Self {
         self.bytes.push(marker);
         parts.iter().for_each(|part| self.bytes.extend_from_slice(part));

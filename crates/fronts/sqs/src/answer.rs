@@ -12,6 +12,9 @@ use crate::dialect::Dialect;
 use crate::escape::{self, append};
 use crate::names::Names;
 
+/// Most answers without messages fit into this, so that their buffer need not grow several times.
+const USUAL_BYTES: usize = 1_000;
+
 /// An answer that is being written.
 pub(crate) struct Answer {
     pub(crate) dialect: Dialect,
@@ -49,7 +52,7 @@ impl Answer {
 
     /// Begins a document whose root in XML is this name with `Response` after it.
     pub(crate) fn document(dialect: Dialect, name: &str) -> Self {
-        let mut out = Self { dialect, bytes: Vec::new(), permit: None };
+        let mut out = Self { dialect, bytes: Vec::with_capacity(USUAL_BYTES), permit: None };
         out.markup("{", &["<?xml version=\"1.0\"?><", name, "Response xmlns=\"", dialect.xml_namespace(), "\">"]);
         out
     }

@@ -106,7 +106,10 @@ fn sequence_number(sent: &Sent) -> Option<String> {
 }
 
 fn write_checksum(out: &mut Answer, name: &str, checksum: Option<[u8; 16]>) {
-    out.optional(name, checksum.map(|checksum| format!("{:032x}", u128::from_be_bytes(checksum))).as_deref());
+    if let Some(checksum) = checksum {
+        // This form of a UUID is just its 32 hexadecimal digits, and needs no allocation.
+        out.text(name, Uuid::from_bytes(checksum).simple().encode_lower(&mut Uuid::encode_buffer()));
+    }
 }
 
 async fn receive(request: &Request, out: &mut Answer) -> Result<()> {

@@ -6,6 +6,8 @@
 //! - A name keeps its beginning, so a rule about a prefix covers it.
 //! - The names of other virtual hosts than `/` begin with `amq.`, which no client can give to a queue of `/`.
 
+use std::borrow::Cow;
+
 use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
 use highwater_types::limits::TOPIC_NAME_BYTES_MAX;
@@ -91,10 +93,10 @@ pub(crate) fn split_vhost(name: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns a name of letters, digits and `signs`. One that has to be changed or cut ends with a hash of the original.
-fn fitted(name: &str, signs: &str, bytes_max: usize) -> String {
+fn fitted<'a>(name: &'a str, signs: &str, bytes_max: usize) -> Cow<'a, str> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || signs.contains(character);
     if name.len() <= bytes_max && name.chars().all(is_allowed) {
-        return name.to_owned();
+        return name.into();
     }
     let suffix = format!("-{:016x}", fnv_1a(name));
     let readable = name.chars().map(|character| if is_allowed(character) { character } else { '_' });

@@ -20,6 +20,11 @@ use crate::table::Value;
 /// The maximum size of a message's body in bytes, which is RabbitMQ's default.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
 
+/// Returns the name of an exchange or a routing key for a message. One of the two is often empty, and then needs no allocation.
+pub fn shared_name(name: &str) -> Arc<str> {
+    if name.is_empty() { Arc::default() } else { name.into() }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// The exchange to which the message was published. The name of the default exchange is empty.

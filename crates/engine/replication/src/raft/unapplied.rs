@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use highwater_storage::{Entry, EntryKind, NewEntry};
 use highwater_types::Offset;
 use highwater_types::batch::{self, BatchHeader};
+use smallvec::SmallVec;
 
 use crate::sync::lock;
 
@@ -47,12 +48,12 @@ impl Unapplied {
 
     /// Returns the entries from index `from` up to but not including `below`, if all of them are here. In any case, forgets
     /// the entries before `below`.
-    pub(super) fn take(&self, from: u64, below: u64) -> Option<Vec<Entry>> {
+    pub(super) fn take(&self, from: u64, below: u64) -> Option<SmallVec<[Entry; 1]>> {
         let mut headers = lock(&self.0);
         headers.applied_below = below;
         let held = &mut headers.entries;
         let applied = held.partition_point(|entry| entry.id.index.get() < below);
-        let taken: Vec<Entry> = held.drain(..applied).filter(|entry| entry.id.index.get() >= from).collect();
+        let taken: SmallVec<_> = held.drain(..applied).filter(|entry| entry.id.index.get() >= from).collect();
         if held.is_empty() {
             held.shrink_to(KEPT_ENTRIES);
         }

@@ -24,8 +24,8 @@ use crate::poison::Poisoned;
 mod pooled;
 
 use pooled::Pooled;
-pub(crate) use pooled::PooledAppend;
 pub(super) use pooled::QueuedFiles;
+pub(crate) use pooled::{PooledAppend, Slices};
 
 /// This fraction of the descriptors is closed at once, so that the whole list is rarely sorted.
 const CLOSED_ONE_IN: usize = 8;

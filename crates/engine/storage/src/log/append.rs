@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use highwater_types::batch::{self, BatchHeader};
 use highwater_types::{EntryId, Offset, Timestamp};
+use smallvec::SmallVec;
 
 use super::error::AppendError;
 use super::index::Point;
@@ -21,7 +22,7 @@ use super::writer::{Active, Planned, Writer};
 use super::{Inner, Log};
 use crate::entry::{EntryKind, NewEntry};
 use crate::error::{FileError, FileStep};
-use crate::flush::OnDurable;
+use crate::flush::{OnDurable, Slices};
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX};
 use crate::joined::Joined;
 use crate::locks::lock;
@@ -38,6 +39,9 @@ pub struct Appended {
     /// Set if the sync is deferred: the caller has to call [`Log::request_sync`] within this time.
     pub sync_within: Option<Duration>,
 }
+
+/// The places of the entries of an append, which mostly has only one.
+type Points = SmallVec<[Point; 1]>;
 
 const STAMP_BYTES: usize = 16;
 /// Number of entries for which an append keeps its buffers for the next one. Larger buffers are freed, because there
@@ -304,13 +308,8 @@ fn encode_heads(plan: &mut [Planned], heads: &mut Vec<u8>, entries: &[NewEntry],
 }
 
 /// Returns the parts to write, in order, without copying a payload.
-fn slices<'a>(
-    header: Option<&'a [u8]>,
-    plan: &[Planned],
-    heads: &'a [u8],
-    entries: &'a [NewEntry],
-) -> Vec<IoSlice<'a>> {
-    let mut slices = Vec::with_capacity(1 + 2 * entries.len());
+fn slices<'a>(header: Option<&'a [u8]>, plan: &[Planned], heads: &'a [u8], entries: &'a [NewEntry]) -> Slices<'a> {
+    let mut slices = Slices::with_capacity(1 + 2 * entries.len());
     slices.extend(header.map(IoSlice::new));
     let ends = plan.iter().skip(1).map(|next| next.head).chain([heads.len()]);
     for ((planned, end), entry) in plan.iter().zip(ends).zip(entries) {
@@ -322,7 +321,7 @@ fn slices<'a>(
 }
 
 /// Returns the places of the planned entries in the active segment, and its end after them.
-fn lay_out(active: &Active, plan: &[Planned], entries: &[NewEntry], bytes: u64) -> (Vec<Point>, SegmentEnd) {
+fn lay_out(active: &Active, plan: &[Planned], entries: &[NewEntry], bytes: u64) -> (Points, SegmentEnd) {
     let mut end = SegmentEnd {
         position: active.position + bytes,
         last: EntryId::default(),
@@ -330,7 +329,7 @@ fn lay_out(active: &Active, plan: &[Planned], entries: &[NewEntry], bytes: u64) 
         max_timestamp: active.end.and_then(|end| end.max_timestamp),
         membership_position: active.end.and_then(|end| end.membership_position),
     };
-    let mut points = Vec::with_capacity(entries.len());
+    let mut points = Points::with_capacity(entries.len());
     for (planned, entry) in plan.iter().zip(entries) {
         let position = active.position + planned.position;
         let max_timestamp_before = end.max_timestamp;
@@ -346,7 +345,7 @@ fn lay_out(active: &Active, plan: &[Planned], entries: &[NewEntry], bytes: u64) 
 }
 
 /// Moves the end of the active segment past new frames, and publishes them to readers.
-fn advance(active: &mut Active, mut points: Vec<Point>, end: SegmentEnd, interval_bytes: u32) {
+fn advance(active: &mut Active, mut points: Points, end: SegmentEnd, interval_bytes: u32) {
     // Each point of the index lies at least an interval after the previous one.
     points.retain(|point| {
         let is_due = active.last_point == 0 || point.position - active.last_point >= u64::from(interval_bytes);

@@ -15,7 +15,7 @@ use super::writer::{Active, Writer};
 use super::{Inner, View};
 use crate::entry::NewEntry;
 use crate::error::FileError;
-use crate::flush::PooledAppend;
+use crate::flush::{PooledAppend, Slices};
 
 /// A smaller append does not begin direct I/O, because each one takes a further block of the pool.
 const FIRST_APPEND_BYTES_MIN: u64 = 16 << 10;
@@ -27,7 +27,7 @@ const CACHED_MS: u64 = 10 * 60 * 1_000;
 pub(super) struct Encoded<'a> {
     /// The position of the first slice, which is the header in a new segment.
     pub(super) start: u64,
-    pub(super) slices: Vec<IoSlice<'a>>,
+    pub(super) slices: Slices<'a>,
     /// The first frame, and the place of the frame after the last one.
     pub(super) first: Point,
     pub(super) next: Point,
@@ -81,7 +81,7 @@ impl Inner {
     }
 
     /// Hands an append to its file.
-    pub(super) fn send(&self, active: &Active, mut append: Encoded<'_>, wants_pool: bool) -> io::Result<()> {
+    pub(super) fn send<'a>(&'a self, active: &'a Active, mut append: Encoded<'a>, wants_pool: bool) -> io::Result<()> {
         let space = &active.space;
         let end = append.start + append.slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
         if space.is_recycled() {

@@ -6,6 +6,8 @@ use highwater_types::TopicId;
 
 /// The answer to a request for one partition fits into this, so that its buffer need not grow.
 const USUAL_BYTES: usize = 128;
+/// Up to this size, a copy of an answer costs less than sending it in two pieces.
+const JOINED_BYTES_MAX: usize = 1 << 10;
 
 /// The answer so far. Arrays and texts never exceed their length fields, because the request or the server's own limits
 /// bound them.
@@ -191,5 +193,19 @@ impl Writer {
     pub(crate) fn into_pieces(mut self) -> Vec<Bytes> {
         self.cut();
         self.pieces
+    }
+
+    /// Returns the same with the fields of a header in front.
+    pub(crate) fn into_pieces_after(self, [length, correlation, tags]: [&[u8]; 3]) -> Vec<Bytes> {
+        if self.pieces.is_empty() && self.buffer.len() <= JOINED_BYTES_MAX {
+            return vec![[length, correlation, tags, &self.buffer].concat().into()];
+        }
+        let mut pieces = self.into_pieces();
+        pieces.insert(0, [length, correlation, tags].concat().into());
+        pieces
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.buffer.len() + self.pieces.iter().map(Bytes::len).sum::<usize>()
     }
 }

@@ -266,7 +266,7 @@ impl<'a> Request<'a> {
         for (key, source) in not_idle(sources, survey) {
             let limits =
                 Limits { count: self.count.unwrap_or(usize::MAX).min(count_left), bytes: share.min(bytes_left) };
-            let mut part = Reply { is_resp3: reply.is_resp3, ..Reply::default() };
+            let mut part = reply.new_part();
             let count = match self.take(source, limits, &mut part).await {
                 // The client has to learn of the entries that it has taken, and meets the error again.
                 Err(_) if !parts.is_empty() => break,

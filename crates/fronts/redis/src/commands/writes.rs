@@ -110,7 +110,7 @@ impl Lane<'_> {
         }
     }
 
-    async fn carry_out(self, client: &Client, database: i64) -> Vec<(usize, Result<Answer>)> {
+    async fn carry_out(self, client: &Client, database: i64) -> Answered {
         let Self { target, places, entries, ids, publications } = self;
         let all = |answer: Answer| vec![Ok(answer); places.len()];
         let counted = |results: Vec<bool>| {
@@ -147,9 +147,55 @@ impl Lane<'_> {
                     .collect(),
             })
         };
-        let answers: Vec<Result<Answer>> = answers.await.unwrap_or_else(|error: Error| vec![Err(error); places.len()]);
-        places.iter().map(|(place, _)| *place).zip(answers).collect()
+        let answers = answers.await.unwrap_or_else(|error: Error| vec![Err(error); places.len()]);
+        Answered { places, answers }
     }
+
+    fn skip(self) -> Answered {
+        let error = "TRYAGAIN the command was not carried out, because an XADD that was sent with it has failed";
+        Answered { answers: vec![Err(error.into()); self.places.len()], places: self.places }
+    }
+}
+
+/// The answers to the writes of a lane.
+struct Answered {
+    places: Vec<(usize, usize)>,
+    answers: Vec<Result<Answer>>,
+}
+
+impl Answered {
+    /// Moves them to their places among those of the wave. Returns whether a write has failed that may succeed later.
+    fn move_to(self, of_wave: &mut [Result<Answer>]) -> bool {
+        let mut has_failed = false;
+        for ((place, _), answer) in self.places.into_iter().zip(self.answers) {
+            has_failed |= answer.as_ref().is_err_and(|error| error.code.is_some_and(ErrorCode::is_retryable));
+            if let Some(slot) = of_wave.get_mut(place) {
+                *slot = answer;
+            }
+        }
+        has_failed
+    }
+}
+
+/// Carries out lanes at the same time, and returns the same as [`Answered::move_to`].
+async fn carry_out_all(
+    mut lanes: Vec<Lane<'_>>,
+    client: &Client,
+    database: i64,
+    of_wave: &mut [Result<Answer>],
+) -> bool {
+    // Most waves have a single write, for which `join_all` would allocate three times.
+    if lanes.len() == 1
+        && let Some(only) = lanes.pop()
+    {
+        return only.carry_out(client, database).await.move_to(of_wave);
+    }
+    let running: Vec<_> = lanes.into_iter().map(|lane| lane.carry_out(client, database)).collect();
+    let mut has_failed = false;
+    for answered in join_all(running).await {
+        has_failed |= answered.move_to(of_wave);
+    }
+    has_failed
 }
 
 /// Returns whether a key stands for a partition of the topic that another key names.
@@ -198,30 +244,21 @@ fn plan(commands: &VecDeque<Command>) -> (Vec<Lane<'_>>, Vec<Result<Answer>>) {
 
 /// Carries out the writes with which the commands begin, and removes them.
 pub(crate) async fn carry_out(peer: &mut Peer, client: &Client, commands: &mut VecDeque<Command>) {
-    let (lanes, mut answers) = plan(commands);
+    let (mut lanes, mut answers) = plan(commands);
     client.charge_requests(answers.len().saturating_sub(1)).await;
-    let (additions, others): (Vec<_>, Vec<_>) =
-        lanes.into_iter().partition(|lane| matches!(lane.target, Target::Add { .. }));
-    let mut has_failed = false;
-    for lanes in [additions, others].into_iter().filter(|lanes| !lanes.is_empty()) {
-        let results = match has_failed {
-            false => {
-                join_all(lanes.into_iter().map(|lane| lane.carry_out(client, peer.database)).collect::<Vec<_>>()).await
-            }
-            true => {
-                let skipped =
-                    Err("TRYAGAIN the command was not carried out, because an XADD that was sent with it has failed"
-                        .into());
-                lanes
-                    .iter()
-                    .map(|lane| lane.places.iter().map(|(place, _)| (*place, skipped.clone())).collect())
-                    .collect()
-            }
-        };
-        for (place, answer) in results.into_iter().flatten() {
-            has_failed |= answer.as_ref().is_err_and(|error| error.code.is_some_and(ErrorCode::is_retryable));
-            answers.get_mut(place).into_iter().zip([answer]).for_each(|(slot, answer)| *slot = answer);
+    let is_addition = |lane: &mut Lane<'_>| matches!(lane.target, Target::Add { .. });
+    // This allocates only for a wave with both kinds.
+    let later: Vec<_> = match lanes.iter_mut().any(is_addition) {
+        true => lanes.extract_if(.., |lane| !is_addition(lane)).collect(),
+        false => Vec::new(),
+    };
+    let has_failed = carry_out_all(lanes, client, peer.database, &mut answers).await;
+    if has_failed {
+        for lane in later {
+            lane.skip().move_to(&mut answers);
         }
+    } else {
+        carry_out_all(later, client, peer.database, &mut answers).await;
     }
     commands.drain(..answers.len());
     for answer in answers {

@@ -21,16 +21,16 @@ pub(super) fn sent(queue: &SqsQueue, Position { partition, offset }: Position) -
 
 /// A handle is a checksum, the token and, unless it is the first one, the partition.
 pub(super) fn receipt_of(queue: &SqsQueue, partition: PartitionId, token: AckToken) -> String {
-    let mut content = token.to_bytes().to_vec();
-    if partition.get() > 0 {
-        content.extend(partition.get().to_le_bytes());
-    }
-    BASE64_URL_SAFE_NO_PAD.encode([&checksum(queue, &content)[..], &content].concat())
+    let number = partition.get().to_le_bytes();
+    let number = if partition.get() > 0 { &number[..] } else { &[] };
+    let token = token.to_bytes();
+    let sum = checksum(queue, &[&token, number]);
+    BASE64_URL_SAFE_NO_PAD.encode([&sum[..], &token, number].concat())
 }
 
 pub(super) fn token_of(queue: &SqsQueue, receipt: &str) -> Result<(PartitionId, AckToken)> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(receipt).unwrap_or_default();
-    let checked = bytes.split_first_chunk().filter(|(sum, content)| **sum == checksum(queue, content));
+    let checked = bytes.split_first_chunk().filter(|(sum, content)| **sum == checksum(queue, &[content]));
     checked.and_then(|(_, content)| decode(content)).ok_or_else(|| invalid(receipt))
 }
 
@@ -46,7 +46,7 @@ pub(super) fn invalid(receipt: &str) -> SqsError {
 }
 
 /// A handle deletes its offset even without a lease, so a damaged one, or that of another queue, has to be recognized.
-fn checksum(queue: &SqsQueue, content: &[u8]) -> [u8; 4] {
+fn checksum(queue: &SqsQueue, content: &[&[u8]]) -> [u8; 4] {
     let mut sum = crc32fast::Hasher::new();
     sum.update(&queue.topic.to_bytes());
     if let Some(group) = &queue.named_group {
@@ -54,6 +54,6 @@ fn checksum(queue: &SqsQueue, content: &[u8]) -> [u8; 4] {
         // Its topic outlives it, and may get another queue with the same name.
         sum.update(&queue.created_at.as_ms().to_le_bytes());
     }
-    sum.update(content);
+    content.iter().for_each(|part| sum.update(part));
     sum.finalize().to_le_bytes()
 }

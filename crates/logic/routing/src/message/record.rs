@@ -13,7 +13,7 @@ use highwater_types::limits::RECORD_HEADERS_MAX;
 use highwater_types::protocol_headers::{self, AMQP_EXCHANGE, AMQP_PROPERTIES, AMQP_ROUTING_KEY};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, TENANT, TTL};
 
-use super::{Message, Properties, is_hidden};
+use super::{Message, Properties, is_hidden, shared_name};
 use crate::table::{NAME_BYTES_MAX, Table, Value};
 
 /// The prefix for a header of a message whose name has a meaning in a record.
@@ -80,8 +80,8 @@ impl Message {
         let properties = header(AMQP_PROPERTIES).filter(|value| value.len() <= STORED_PROPERTIES_BYTES_MAX)?;
         Some(Self {
             properties: Properties::from_stored(properties).ok()?,
-            exchange: name(AMQP_EXCHANGE)?.into(),
-            routing_key: name(AMQP_ROUTING_KEY)?.into(),
+            exchange: shared_name(name(AMQP_EXCHANGE)?),
+            routing_key: shared_name(name(AMQP_ROUTING_KEY)?),
             body: Bytes::new(),
         })
     }

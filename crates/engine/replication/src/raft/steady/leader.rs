@@ -9,6 +9,7 @@ use highwater_storage::{Entry, EntryKind, NewEntry, OnDurable};
 use highwater_types::{EntryId, LogIndex, NodeId};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
+use smallvec::SmallVec;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Role;
@@ -97,7 +98,7 @@ impl Leader {
         }
         driver.timer.wake();
         let before = self.at.last;
-        let entries: Vec<NewEntry> = proposals.iter_mut().map(|proposal| self.next_entry(proposal)).collect();
+        let entries: SmallVec<[NewEntry; 1]> = proposals.iter_mut().map(|proposal| self.next_entry(proposal)).collect();
         let (inbox, last) = (driver.inbox.clone(), self.at.last);
         let on_durable: OnDurable = Box::new(move |outcome| inbox.notify(Input::Released(outcome.map(|()| last))));
         let base_offset = driver.store.write(&entries, on_durable).map_err(End::failed)?;

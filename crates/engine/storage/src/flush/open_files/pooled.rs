@@ -13,6 +13,7 @@ use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::{Bytes, BytesMut};
+use smallvec::SmallVec;
 
 use super::{SegmentFile, State};
 use crate::disk::os::SLICES_PER_WRITE_MAX;
@@ -27,6 +28,9 @@ use crate::pool::{Chunk, Pool, Tail};
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
 
+/// The parts of an append, in order. Those of a single entry need no allocation.
+pub(crate) type Slices<'a> = SmallVec<[IoSlice<'a>; 4]>;
+
 /// An append to a file that is pooled, or is meant to be.
 pub(crate) struct PooledAppend<'a> {
     /// `None` if the file is to return to the page cache.
@@ -36,7 +40,7 @@ pub(crate) struct PooledAppend<'a> {
     pub(crate) allocated: u64,
     /// The position of the first slice.
     pub(crate) start: u64,
-    pub(crate) slices: Vec<IoSlice<'a>>,
+    pub(crate) slices: Slices<'a>,
     /// The first frame, and the place of the frame after the last one.
     pub(crate) first: Point,
     pub(crate) next: Point,
