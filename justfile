@@ -159,15 +159,15 @@ compose-test:
 kubernetes-test:
     cargo test --locked --workspace --test deploy -- --test-threads 4 --include-ignored --nocapture chart_and_alerts::pods chart_and_alerts::the_chart_encrypts chart_and_alerts::more_pods
 
-# measure every table of docs/performance.md with one binary, in about an hour and a half; needs root
+# measure every table of docs/performance.md with one binary, in about three hours; needs root
 performance-page BINARY:
-    bench/performance --binary {{ BINARY }} --rounds 3
-    bench/mixed --binary {{ BINARY }} --page-only --rounds 3 --seconds 15
+    bench/performance --binary {{ BINARY }}
+    bench/mixed --binary {{ BINARY }} --page-only
     bench/perftest --binary {{ BINARY }} --page-only --rounds 3
     bench/groups --binary {{ BINARY }} --only share
     for part in sqs redis tiered mirror; do "bench/$part" --binary {{ BINARY }}; done
 
-# measure beside Kafka, NATS and RabbitMQ for up to 40 minutes, and write docs/performance.md; see bench/README.md
+# measure beside Kafka, NATS and RabbitMQ for up to 90 minutes, and write docs/performance.md; see bench/README.md
 performance *OPTIONS:
     bench/performance {{ OPTIONS }}
 
@@ -183,7 +183,7 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
-# measure streams beside Redis for 7 minutes, with 11 GB on the disk, and write the table of docs/performance.md
+# measure streams beside Redis for 15 minutes, with 11 GB on the disk, and write the table of docs/performance.md
 bench-redis *OPTIONS:
     bench/redis {{ OPTIONS }}
 

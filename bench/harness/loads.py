@@ -12,6 +12,8 @@ from .server import Server
 
 TIMEOUT_SECONDS = 60
 """The time that a load may take beyond what it was asked to."""
+PHASES_MAX = 3
+"""The most times that a load takes its measured time."""
 
 
 @dataclass(frozen=True)
@@ -31,7 +33,7 @@ class Generator:
         target = f"-protocol {protocol} -servers {','.join(addresses)} -pids {pids}"
         size = f"-warm-up {self.warm_up_seconds}s -for {self.seconds}s -count {self.count}"
         command = [str(self.program), *f"{target} {size} {options} {verb}".split()]
-        return _figures(run(command, self.warm_up_seconds + self.seconds + TIMEOUT_SECONDS))
+        return _figures(run(command, self.warm_up_seconds + PHASES_MAX * self.seconds + TIMEOUT_SECONDS))
 
 
 def wait_until_ready(binary: Path, server: Server) -> None:

@@ -12,30 +12,24 @@ from pathlib import Path
 from . import cells, install, machine, options, pages, plan, syncs, systems, volume
 from .commands import RunError, log, run
 from .loads import Generator
-from .performance import build_release
+from .performance import JVM_WARM_UP_SECONDS, build_release
 from .plan import HIGHWATER, KAFKA
 from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
 
 BASELINE = "baseline"
-# The rows that the page has of each table.
+# The blocks of the page, each with the table and the rows that it shows.
 SHOWN = {
-    "local": [
-        "200 records/s beside 100 MB/s: p50, ms",
-        "200 records/s beside 100 MB/s: p99, ms",
-        "lz4, 16 partitions: records/s",
-        "full speed, 100 partitions: records/s",
-    ],
-    "volume": [
-        "200 records/s alone: p99, ms",
-        "200 records/s beside 60 MB/s: p99, ms",
-        "40 MB/s, 100 partitions: p99, ms",
-        "full speed, 100 partitions: records/s",
-    ],
+    "local": ("local", ["200 records/s beside 100 MB/s: p50, ms", "200 records/s beside 100 MB/s: p99, ms"]),
+    "volume-rate": ("volume", ["full speed, 100 partitions: records/s"]),
+    "volume": (
+        "volume",
+        ["200 records/s alone: p99, ms", "200 records/s beside 60 MB/s: p99, ms", "40 MB/s, 100 partitions: p99, ms"],
+    ),
 }
+SHOWN_TABLES = list(dict.fromkeys(table for table, _ in SHOWN.values()))
 DISKS = "disks"
-JVM_WARM_UP_SECONDS = 15
 NEIGHBOUR_LEAD_SECONDS = 1
 """A neighbour runs this much longer at both ends than the load that is measured beside it."""
 
@@ -180,14 +174,14 @@ def parse_arguments() -> argparse.Namespace:
     add("--baseline", type=options.executable, help="another binary, which gets a column; writes no page")
     add("--seconds", type=options.positive, default=30, help="measured time of each run (default: %(default)s)")
     add("--table", choices=[*TABLES, DISKS], action="append", help="measure only this one; may be repeated")
-    add("--only", type=re.compile, default="", metavar="REGEX", help="measure the loads that match; writes no page")
+    add("--only", type=re.compile, default="", metavar="REGEX", help="measure only the loads that match")
     options.add_page_only(parser)
     return parser.parse_args()
 
 
 def chosen_loads(arguments: argparse.Namespace, name: str) -> dict[str, Load]:
     """Return the loads of a table that are to be measured."""
-    on_page = {row.rpartition(": ")[0] for row in SHOWN.get(name, [])}
+    on_page = {_load_of(row) for table, rows in SHOWN.values() if table == name for row in rows}
     return {
         label: load
         for label, load in TABLES[name].loads.items()
@@ -195,10 +189,18 @@ def chosen_loads(arguments: argparse.Namespace, name: str) -> dict[str, Load]:
     }
 
 
-def shown(name: str, block: str) -> dict[str, str]:
-    """Return what the page has of a table."""
-    setup = block.rpartition("\n\n")[2]
-    return {name: f"{cells.excerpt(block, *SHOWN[name])}\n\n{setup}"} if name in SHOWN else {}
+def shown(name: str, loads: Mapping[str, Load], printed: str) -> dict[str, str]:
+    """Return the blocks of the page for which a table has all rows."""
+    setup = printed.rpartition("\n\n")[2]
+    return {
+        block: f"{cells.excerpt(printed, *rows)}\n\n{setup}"
+        for block, (table, rows) in SHOWN.items()
+        if table == name and all(_load_of(row) in loads for row in rows)
+    }
+
+
+def _load_of(row: str) -> str:
+    return row.rpartition(": ")[0]
 
 
 def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
@@ -208,13 +210,14 @@ def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
     binaries |= {BASELINE: arguments.baseline} if arguments.baseline else {}
     generator = Generator(install.load_generator(arguments.cache), 1, arguments.seconds, 0)
     planned = Run(binaries, kafka, generator, arguments.rounds, 1 if arguments.smoke else JVM_WARM_UP_SECONDS)
-    is_trial, has_failures = arguments.smoke or arguments.baseline or arguments.only.pattern, False
+    is_trial = bool(arguments.smoke or arguments.baseline)
+    has_failures = False
     for name, table in tables.items():
         with table.mount(options.data_directory(arguments.cache)) as directory:
             results = planned.measure(directory, table)
         results.save(arguments.cache / f"mixed-{name}.json")
         block = planned.block(results, table.loads)
-        pages.publish(pages.Report([block], {} if is_trial else shown(name, block)), is_smoke=bool(is_trial))
+        pages.publish(pages.Report([block], shown(name, table.loads, block)), is_smoke=is_trial)
         has_failures |= results.has_failures()
     return has_failures
 
@@ -234,9 +237,9 @@ def main() -> int:
     arguments = parse_arguments()
     if arguments.smoke:
         arguments.rounds = arguments.seconds = 1
-    names = arguments.table or ([*SHOWN] if arguments.page_only else [*TABLES, DISKS])
-    if arguments.page_only and not set(names) <= set(SHOWN):
-        raise RunError(f"the page shows only the tables {' and '.join(SHOWN)}; leave out --page-only")
+    names = arguments.table or (SHOWN_TABLES if arguments.page_only else [*TABLES, DISKS])
+    if arguments.page_only and not set(names) <= set(SHOWN_TABLES):
+        raise RunError(f"the page shows only the tables {' and '.join(SHOWN_TABLES)}; leave out --page-only")
     tables = {
         name: replace(table, loads=loads)
         for name, table in TABLES.items()

@@ -15,8 +15,9 @@ README = Path("README.md")
 def write_pages(repository: Path, results: Results) -> None:
     """Write the tables of the performance page, and the README's headline figures if it has their markers."""
     _write(repository / PAGE, tables.page_blocks(results))
-    headline = tables.readme_blocks(results)
-    if any(markers.begin(name) in (repository / README).read_text(encoding="utf-8") for name in headline):
+    readme = (repository / README).read_text(encoding="utf-8")
+    headline = tables.readme_blocks(results, readme)
+    if any(markers.begin(name) in readme for name in headline):
         _write(repository / README, headline)
     else:
         log(f"SKIPPED: {README} has no markers for the headline figures")

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from . import disk, plan, systems
+from . import plan, systems
 from .commands import RunError, log
 from .install import Installed
 from .loads import Generator, highwater_main_use, highwater_queue
@@ -18,8 +18,8 @@ from .server import Server
 
 Start = Callable[[Server], None]
 IDLE_AFTER_SECONDS = 1.0
-MANY_PARTITIONS_SHARE = 0.13
-THREE_NODES_MANY_PARTITIONS_SHARE = 0.35
+MANY_PARTITIONS_SHARE = 0.25
+THREE_NODES_MANY_PARTITIONS_SHARE = 0.5
 
 
 @dataclass(frozen=True)
@@ -34,13 +34,15 @@ class Parts:
     jvm_warm_up_seconds: float
     """The length of each of the loads that warm up Kafka."""
     results: Results
+    sustained_seconds: float
     idle_partitions: int = plan.IDLE_PARTITIONS
     idle_seconds: float = 20
     main_use_records: int = plan.MAIN_USE_RECORDS
 
     def start(self, deadline: float) -> None:
         """Measure the time from starting a server to its first acknowledgement, and its memory after that."""
-        starts = {name: start for name, start in self._starts(1).items() if name != plan.NATS_SYNCED}
+        variants = (plan.NATS_SYNCED, plan.HIGHWATER_DIRECT)
+        starts = {name: start for name, start in self._starts(1).items() if name not in variants}
         cases = {name: partial(self._first_message, start) for name, start in starts.items()}
         interleave({plan.START: cases}, self.results, self.rounds, deadline)
 
@@ -48,25 +50,45 @@ class Parts:
         """Measure publishing to one queue, and workers that empty it."""
         options = f"-clients {plan.QUEUE_WORKERS} -in-flight {plan.QUEUE_IN_FLIGHT}"
         with self._running(1, plan.HIGHWATER, plan.NATS, plan.NATS_SYNCED, plan.RABBITMQ) as servers:
-            cases = {name: self._load(server, "queue", options) for name, server in servers.items()}
+            cases = {name: _load(self.generator, server, "queue", options) for name, server in servers.items()}
             if isinstance(server := servers[plan.HIGHWATER], Server):
                 cases[plan.HIGHWATER] = partial(highwater_queue, self.binary, server, self.generator.count)
             interleave({plan.QUEUE: cases}, self.results, self.rounds, deadline)
 
     def one_node(self, deadline: float) -> None:
-        """Measure the loads over Kafka's protocol on one node."""
-        reserved = MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
+        """Measure small requests and reading over Kafka's protocol on one node."""
         with self._running(1, plan.HIGHWATER, plan.KAFKA) as servers:
             self._warm_up(servers.get(plan.KAFKA), plan.ONE_NODE_WARM_UP)
-            self._measure_logs(servers, plan.ONE_NODE, deadline - reserved)
+            self._measure_logs(servers, plan.ONE_NODE, deadline)
+
+    def sustained(self, deadline: float) -> None:
+        """Measure producers at full speed on one node, in long runs."""
+        reserved = MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
+        with self._running(1, plan.HIGHWATER, plan.HIGHWATER_DIRECT, plan.KAFKA) as servers:
+            self._warm_up(servers.get(plan.KAFKA), plan.ONE_NODE_WARM_UP)
+            self._measure_logs(servers, plan.SUSTAINED, deadline - reserved)
             self._measure_logs(servers, plan.MANY_PARTITIONS, deadline)
 
+    def main_use(self, deadline: float) -> None:
+        """Measure a program that writes to three nodes, reads in a group, and replays."""
+        options = f"-replicas 3 -partitions {plan.MAIN_USE_PARTITIONS} -in-flight {plan.MAIN_USE_IN_FLIGHT}"
+        generator = replace(self.generator, count=self.main_use_records, seconds=plan.MAIN_USE_SECONDS_MAX)
+        with self._running(3, plan.HIGHWATER, plan.KAFKA) as servers:
+            self._warm_up(servers.get(plan.KAFKA), plan.THREE_NODES_WARM_UP)
+            cases: dict[str, Measure] = {}
+            for name in (plan.HIGHWATER, plan.KAFKA, plan.KAFKA_SYNCED):
+                server, setting = plan.LOG_SYSTEMS[name]
+                if server in servers:
+                    cases[name] = _load(generator, servers[server], "main-use", f"{options} {setting}")
+            if isinstance(highwater := servers[plan.HIGHWATER], Server):
+                cases[plan.HIGHWATER] = partial(highwater_main_use, self.binary, highwater, self.main_use_records)
+            interleave({plan.MAIN_USE: cases}, self.results, self.rounds, deadline)
+
     def three_nodes(self, deadline: float) -> None:
-        """Measure the main use, and the loads over Kafka's protocol, on three nodes."""
+        """Measure the loads over Kafka's protocol on three nodes."""
         reserved = THREE_NODES_MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
         with self._running(3, plan.HIGHWATER, plan.KAFKA) as servers:
             self._warm_up(servers.get(plan.KAFKA), plan.THREE_NODES_WARM_UP)
-            self._measure_main_use(servers, deadline - reserved)
             self._measure_logs(servers, plan.THREE_NODES, deadline - reserved)
             self._measure_logs(servers, plan.THREE_NODES_MANY_PARTITIONS, deadline)
 
@@ -88,32 +110,24 @@ class Parts:
             interleave(scale.loads(), self.results, self.rounds, deadline)
             interleave(scale.restarts(), self.results, self.rounds, deadline)
 
-    def _measure_main_use(self, servers: Mapping[str, Server | RunError], deadline: float) -> None:
-        options = f"-replicas 3 -partitions {plan.MAIN_USE_PARTITIONS} -in-flight {plan.MAIN_USE_IN_FLIGHT}"
-        options += f" -count {self.main_use_records}"
-        cases: dict[str, Measure] = {}
-        for name in (plan.HIGHWATER, plan.KAFKA, plan.KAFKA_SYNCED):
-            server, setting = plan.LOG_SYSTEMS[name]
-            if server in servers:
-                cases[name] = self._load(servers[server], "main-use", f"{options} {setting}")
-        if isinstance(highwater := servers[plan.HIGHWATER], Server):
-            cases[plan.HIGHWATER] = partial(highwater_main_use, self.binary, highwater, self.main_use_records)
-        interleave({plan.MAIN_USE: cases}, self.results, self.rounds, deadline)
-
     def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
         cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}
         for load, (verb, options, names) in loads.items():
-            if partitions := plan.DISK_LOADS.get(load):
-                cases[load][plan.DISK] = partial(disk.sync_records, self.data, partitions, self.generator.count)
             for name in names:
                 server, setting = plan.LOG_SYSTEMS[name]
                 if server in servers:
-                    cases[load][name] = self._load(servers[server], verb, f"{options} {setting}")
+                    generator = replace(self.generator, seconds=self._seconds_of(load, name))
+                    cases[load][name] = _load(generator, servers[server], verb, f"{options} {setting}")
                     if "-keep" in options:
                         # This creates the topic. Kafka may take seconds until so many new partitions accept a producer.
                         with contextlib.suppress(RunError):
                             cases[load][name]()
         interleave(cases, self.results, self.rounds, deadline)
+
+    def _seconds_of(self, load: str, system: str) -> float:
+        if load not in plan.SUSTAINED | plan.MANY_PARTITIONS:
+            return self.generator.seconds
+        return self.sustained_seconds * (plan.SYNCED_SHARE_OF_RUN if system == plan.KAFKA_SYNCED else 1)
 
     def _warm_up(self, kafka: Server | RunError | None, loads: list[tuple[str, str]]) -> None:
         if not isinstance(kafka, Server):
@@ -129,7 +143,9 @@ class Parts:
 
     def _starts(self, nodes: int) -> dict[str, Start]:
         """Return how to start each server that is installed."""
-        starts: dict[str, Start] = {plan.HIGHWATER: partial(systems.highwater, binary=self.binary, nodes=nodes)}
+        highwater = partial(systems.highwater, binary=self.binary, nodes=nodes)
+        starts: dict[str, Start] = {plan.HIGHWATER: highwater}
+        starts[plan.HIGHWATER_DIRECT] = partial(highwater, settings='data.direct_writes = "all"')
         if kafka := self.peers.get(plan.KAFKA):
             starts[plan.KAFKA] = partial(systems.kafka, jars=kafka.path, nodes=nodes)
         if nats := self.peers.get(plan.NATS):
@@ -155,14 +171,6 @@ class Parts:
                         servers[name] = error
             yield servers
 
-    def _load(self, server: Server | RunError, verb: str, options: str) -> Measure:
-        def measure() -> Figures:
-            if isinstance(server, RunError):
-                raise RunError(f"the server did not start: {server}")
-            return self.generator.run(server, verb, options)
-
-        return measure
-
     def _first_message(self, start: Start) -> Figures:
         with contextlib.closing(Server(self.data)) as server:
             began = time.time()
@@ -170,3 +178,12 @@ class Parts:
             acknowledged_at = self.generator.run(server, "first")["acknowledged_at"]
             time.sleep(IDLE_AFTER_SECONDS)
             return {"first_message_s": acknowledged_at - began, "resident_mib": server.resident_mib()}
+
+
+def _load(generator: Generator, server: Server | RunError, verb: str, options: str) -> Measure:
+    def measure() -> Figures:
+        if isinstance(server, RunError):
+            raise RunError(f"the server did not start: {server}")
+        return generator.run(server, verb, options)
+
+    return measure

@@ -12,13 +12,16 @@ from .pages import write_pages
 from .parts import Parts
 from .results import Results, read_results
 
+JVM_WARM_UP_SECONDS = 15
 # Each part in the order in which they run, with the share of the time limit by which it has to end.
 PARTS = {
-    "start": (Parts.start, 0.06),
-    "queues": (Parts.queues, 0.16),
-    "scale": (Parts.scale, 0.30),
-    "three-nodes": (Parts.three_nodes, 0.56),
-    "one-node": (Parts.one_node, 0.98),
+    "start": (Parts.start, 0.03),
+    "queues": (Parts.queues, 0.10),
+    "scale": (Parts.scale, 0.17),
+    "main-use": (Parts.main_use, 0.35),
+    "three-nodes": (Parts.three_nodes, 0.47),
+    "one-node": (Parts.one_node, 0.55),
+    "sustained": (Parts.sustained, 0.98),
 }
 
 
@@ -27,9 +30,10 @@ def parse_arguments() -> argparse.Namespace:
     parser = options.new_parser("performance", __doc__, rounds=5)
     add = parser.add_argument
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
-    add("--seconds", type=options.positive, default=3, help="measured time of each run (default: %(default)s)")
-    add("--minutes", type=options.positive, default=40, help="time limit, which drops rounds (default: %(default)s)")
-    add("--only", choices=PARTS, help="measure one part, and print its tables instead of writing the pages")
+    add("--seconds", type=options.positive, default=3, help="measured time of a short run (default: %(default)s)")
+    add("--sustained", type=options.positive, default=30, help="seconds of a long run (default: %(default)s)")
+    add("--minutes", type=options.positive, default=90, help="time limit, which drops rounds (default: %(default)s)")
+    add("--only", choices=PARTS, action="append", help="measure and write only this part; may be repeated")
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--install", action="store_true", help="install the load generator and the other servers, and exit")
     instead("--results", type=Path, metavar="FILE", help="write the pages from the results.json of an earlier run")
@@ -51,9 +55,9 @@ def prepare(arguments: argparse.Namespace) -> Parts:
     binary = arguments.binary or build_release()
     results = Results(skipped=skipped)
     if arguments.smoke:
-        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 110, 1, 2000)
+        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 1, 110, 1, 2000)
     generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=100_000 * arguments.seconds)
-    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=15, results=results)
+    return Parts(binary, peers, generator, data, arguments.rounds, JVM_WARM_UP_SECONDS, results, arguments.sustained)
 
 
 def describe(parts: Parts) -> dict[str, str]:
@@ -65,8 +69,8 @@ def describe(parts: Parts) -> dict[str, str]:
     return {
         "machine": machine.describe(parts.data),
         "versions": ", ".join([highwater, *peers, f"franz-go {install.client_version()}"]),
-        "method": f"producers are measured for {generator.seconds:g} s, after {generator.warm_up_seconds:g} s of "
-        f"warm-up. Consumers and queues get up to {generator.count:,} messages. To warm up its JVM, Kafka first runs "
+        "method": f"long ones take {parts.sustained_seconds:g} s, or a third of that with `flush.messages=1`. Others "
+        f"take {generator.seconds:g} s or {generator.count:,} messages. To warm up its JVM, Kafka first runs "
         f"under load for {one:g} s, and for {three:g} s on three nodes",
     }
 
@@ -85,15 +89,14 @@ def main() -> int:
     parts = prepare(arguments)
     results, began = parts.results, time.monotonic()
     results.about = describe(parts)
-    is_trial = arguments.smoke or arguments.only
-    file = arguments.cache / ("trial.json" if is_trial else "results.json")
+    file = arguments.cache / ("trial.json" if arguments.smoke else "results.json")
     for name, (measure, share) in PARTS.items():
-        if arguments.only in (None, name):
+        if name in (arguments.only or PARTS):
             measure(parts, began + 60 * arguments.minutes * (1 if arguments.only else share))
             results.save(file)
             log(f"{name} ended after {time.monotonic() - began:.0f} s; all rounds are in {file}")
     print("\n\n".join(tables.page_blocks(results).values()))
-    if not is_trial:
+    if not arguments.smoke:
         write_pages(REPOSITORY, results)
     return int(results.has_failures())
 

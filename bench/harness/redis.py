@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -22,6 +23,7 @@ PHASES = {
 }
 RATES, MEMORY = "rates", "memory"
 ENTRY_BYTES = 1_000
+ENTRIES_MAX = 10_000_000
 LOAD = "-clients 50 -size 100"
 
 
@@ -77,15 +79,22 @@ def measure(arguments: argparse.Namespace) -> Results:
     programs = install.redis(arguments.cache).path
     binary, program = arguments.binary or build_release(), install.load_generator(arguments.cache)
     results.about = {"machine": machine.describe(data)}
-    rounds, seconds, count = (1, 0.2, 1_000) if arguments.smoke else (arguments.rounds, 2, 10**9 // ENTRY_BYTES)
-    generator = Generator(program, 0, seconds, 2_000_000)
+    rounds = 1 if arguments.smoke else arguments.rounds
+    count = 1_000 if arguments.smoke else 10**9 // ENTRY_BYTES
+    seconds = 1 if arguments.smoke else arguments.seconds
+    generator = Generator(program, 0, seconds, ENTRIES_MAX)
     with (
         node(data, binary) as ours,
         redis(data, programs, "--save", "", "--appendonly", "yes", "--appendfsync", "always") as synced,
         redis(data, programs) as default,
     ):
-        servers = zip(SYSTEMS, (ours, synced, default), strict=True)
-        cases = {name: partial(generator.run, it, "streams", LOAD) for name, it in servers}
+        # Redis gets short runs where it does not use the disk.
+        in_memory = replace(generator, seconds=seconds / 10)
+        cases = {
+            HIGHWATER: partial(generator.run, ours, "streams", LOAD),
+            SYNCED: partial(generator.run, synced, "streams", LOAD),
+            DEFAULT: partial(in_memory.run, default, "streams", LOAD),
+        }
         interleave({RATES: cases}, results, rounds)
     interleave({MEMORY: {HIGHWATER: partial(memory_by_size, program, data, binary, count)}}, results, 1)
     return results
@@ -95,6 +104,7 @@ def main() -> int:
     """Return 1 if a run failed, after all other runs were measured and written."""
     parser = options.new_parser("redis", __doc__, rounds=5)
     parser.add_argument("--binary", type=options.executable, help="Highwater's binary (default: a release build)")
+    parser.add_argument("--seconds", type=options.positive, default=30, help="time of each phase with single commands")
     arguments = parser.parse_args()
     results = measure(arguments)
     return pages.conclude(results, arguments.cache / "redis.json", report, is_smoke=arguments.smoke)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from . import plan
 from .cells import cell, ratio, rounds, table
-from .plan import HIGHWATER, HIGHWATER_UNSYNCED, KAFKA, KAFKA_SYNCED, NATS, NATS_SYNCED, RABBITMQ
+from .plan import HIGHWATER, HIGHWATER_DIRECT, HIGHWATER_UNSYNCED, KAFKA, KAFKA_SYNCED, NATS, NATS_SYNCED, RABBITMQ
 from .results import Results
 
 RATE = "records_per_s"
@@ -20,11 +20,15 @@ MAIN_USE: list[Row] = [
     ("consume in a group", plan.MAIN_USE, f"consume.{RATE}"),
     ("replay", plan.MAIN_USE, f"replay.{RATE}"),
 ]
+SUSTAINED: list[Row] = [
+    ("1 partition: records/s", "produce-1", RATE),
+    ("16 partitions: records/s", "produce-16", RATE),
+    ("100 partitions: records/s", "produce-100", RATE),
+    ("1,000 partitions: records/s", "produce-1000", RATE),
+    ("100 partitions: CPU seconds per GiB", "produce-100", CPU),
+    ("100 partitions: peak anonymous MiB", "produce-100", "anonymous_mib"),
+]
 THROUGHPUT: list[Row] = [
-    ("produce, 1 partition", "produce-1", RATE),
-    ("produce, 16 partitions", "produce-16", RATE),
-    ("produce, 100 partitions", "produce-100", RATE),
-    ("produce, 1,000 partitions", "produce-1000", RATE),
     ("200 waiting producers", "waiting", RATE),
     ("consume, 16 partitions", "consume", RATE),
 ]
@@ -34,16 +38,7 @@ REPLICATED: list[Row] = [
     ("produce, 100 partitions", "replicated-100", RATE),
     ("produce, 1,000 partitions", "replicated-1000", RATE),
 ]
-COST: list[Row] = [
-    ("produce, 1 partition", "produce-1", CPU),
-    ("produce, 100 partitions", "produce-100", CPU),
-    ("consume, 16 partitions", "consume", CPU),
-    ("the latency load", "latency", CPU),
-]
-MEMORY: list[Row] = [
-    ("produce, 100 partitions", "produce-100", "anonymous_mib"),
-    ("produce, 1,000 partitions", "produce-1000", "anonymous_mib"),
-]
+COST: list[Row] = [("consume, 16 partitions", "consume", CPU), ("the latency load", "latency", CPU)]
 SCALE: list[Row] = [
     ("produce, 100 partitions, records/s", plan.SCALE_PRODUCE, RATE),
     ("seconds until ready after `kill -9`", plan.SCALE_RESTART, "ready_s"),
@@ -69,30 +64,44 @@ HEADLINE: list[Row] = [
 
 
 def page_blocks(results: Results) -> dict[str, str]:
-    """Return the blocks of docs/performance.md by the names of their markers."""
-    three = [HIGHWATER, KAFKA, RATIO, HIGHWATER_UNSYNCED]
-    return {
-        "setup": _setup(results),
-        "main-use": _table(results, "records/s", MAIN_USE, [HIGHWATER, KAFKA, RATIO, KAFKA_SYNCED]),
-        "throughput": _table(results, "records/s", THROUGHPUT, [*three, KAFKA_SYNCED, plan.DISK]),
-        "latency": _table(results, "ms", LATENCY, [*three, KAFKA_SYNCED]),
-        "three-nodes": _table(results, "records/s", REPLICATED, [HIGHWATER, KAFKA, RATIO]),
-        "queues": _table(results, "messages/s", QUEUES, [HIGHWATER, NATS, NATS_SYNCED, RABBITMQ]),
-        "cpu": _table(results, "CPU seconds per GiB", COST, three),
-        "memory": _table(results, "peak anonymous MiB", MEMORY, [HIGHWATER, KAFKA]),
-        "scale": _table(results, "one node", SCALE, [plan.WITHOUT_IDLE, plan.WITH_IDLE]),
-        "start": _table(results, "one node", START, [HIGHWATER, KAFKA, NATS, RABBITMQ]),
+    """Return the blocks of docs/performance.md that the run has figures for, by the names of their markers."""
+    defaults = [HIGHWATER, KAFKA, RATIO]
+    planned = {
+        "main-use": ("records/s", MAIN_USE, [*defaults, KAFKA_SYNCED]),
+        "sustained": ("long runs", SUSTAINED, [*defaults, HIGHWATER_DIRECT, KAFKA_SYNCED]),
+        "throughput": ("records/s", THROUGHPUT, [*defaults, HIGHWATER_UNSYNCED, KAFKA_SYNCED]),
+        "latency": ("ms", LATENCY, [*defaults, HIGHWATER_UNSYNCED, KAFKA_SYNCED]),
+        "three-nodes": ("records/s", REPLICATED, defaults),
+        "queues": ("messages/s", QUEUES, [HIGHWATER, NATS, NATS_SYNCED, RABBITMQ]),
+        "cpu": ("CPU seconds per GiB", COST, [*defaults, HIGHWATER_UNSYNCED]),
+        "scale": ("one node", SCALE, [plan.WITHOUT_IDLE, plan.WITH_IDLE]),
+        "start": ("one node", START, [HIGHWATER, KAFKA, NATS, RABBITMQ]),
     }
+    blocks = {"setup": _setup(results)}
+    for name, (unit, rows, systems) in planned.items():
+        if any(_is_measured(results, load) for _, load, _ in rows):
+            blocks[name] = _table(results, unit, rows, systems)
+    return blocks
 
 
-def readme_blocks(results: Results) -> dict[str, str]:
-    """Return the block of the README: each system with its default durability, and Kafka with Highwater's too."""
+def readme_blocks(results: Results, readme: str = "") -> dict[str, str]:
+    """Return the block of the README: each system with its default durability, and Kafka with Highwater's too.
+
+    A row that the run has no figures for stays as it is in `readme`.
+    """
     systems = [HIGHWATER, KAFKA, KAFKA_SYNCED, NATS, RABBITMQ]
-    rows = [
-        [label, *(_cell(results, load, system, figure, with_spread=False) for system in systems)]
-        for label, load, figure in HEADLINE
-    ]
+    earlier = {cells[0]: cells for line in readme.splitlines() if (cells := line.strip("| ").split(" | "))}
+    rows = []
+    for label, load, figure in HEADLINE:
+        if label in earlier and not _is_measured(results, load):
+            rows.append(earlier[label])
+        else:
+            rows.append([label, *(_cell(results, load, system, figure, with_spread=False) for system in systems)])
     return {"headline": f"{table(['', *systems], rows)}\n\nMeasured on {results.about['machine']}."}
+
+
+def _is_measured(results: Results, load: str) -> bool:
+    return any(series.rounds or series.failures for series in results.loads.get(load, {}).values())
 
 
 def _setup(results: Results) -> str:

@@ -49,13 +49,18 @@ func batches(q batchQueue) figures {
 // phase repeats a step on -clients connections, until it has handled `limit` messages or the time of -for is over. It
 // adds its figures, with CPU seconds for a million messages, and returns the number of messages.
 func (f figures) phase(name string, limit int, step func(*connection) int) int {
+	return f.phaseFor(*length, name, limit, step)
+}
+
+// phaseFor is a phase with a time of its own.
+func (f figures) phaseFor(duration time.Duration, name string, limit int, step func(*connection) int) int {
 	var done atomic.Int64
 	var running sync.WaitGroup
 	started, server, own := time.Now(), serverCPUSeconds(), ownCPUSeconds()
 	for range *clients {
 		running.Go(func() {
 			c := connect()
-			for done.Load() < int64(limit) && time.Since(started) < *length {
+			for done.Load() < int64(limit) && time.Since(started) < duration {
 				done.Add(int64(step(c)))
 			}
 			check(c.socket.Close())

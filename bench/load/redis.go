@@ -15,13 +15,14 @@ const (
 )
 
 // streams measures XADD, alone and in pipelines, and then consumers that read and ack one entry at a time, or several.
+// The phases with several entries get a tenth of the time, because they would fill the memory of Redis.
 func streams() figures {
 	key, result, control := uniqueName(), figures{}, connect()
 	control.ask(command("XGROUP", "CREATE", key, "g", "0", "MKSTREAM"), 1)
 	backlog := result.phase("add", *count, adder(key, 1))
-	backlog += result.phase("pipeline", *count, adder(key, pipelineLength))
+	backlog += result.phaseFor(*length/10, "pipeline", *count, adder(key, pipelineLength))
 	backlog -= result.phase("work", backlog/2, consumer(key, 1))
-	result.phase("batch", backlog, consumer(key, readCount))
+	result.phaseFor(*length/10, "batch", backlog, consumer(key, readCount))
 	control.ask(command("DEL", key), 1)
 	return result
 }

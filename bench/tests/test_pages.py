@@ -14,7 +14,7 @@ from harness.results import Results, Series, read_results
 FIGURES = ("records_per_s", "server_cpu_s_per_gib", "p50_ms", "p99_ms", "published_per_s")
 FIGURES += ("first_message_s", "resident_mib", "anonymous_mib", "ready_s", "cpu_percent")
 FIGURES += tuple(figure for _, _, figure in tables.MAIN_USE)
-LOG_LOADS = plan.ONE_NODE | plan.MANY_PARTITIONS | plan.THREE_NODES | plan.THREE_NODES_MANY_PARTITIONS
+LOG_LOADS = plan.ONE_NODE | plan.SUSTAINED | plan.MANY_PARTITIONS | plan.THREE_NODES | plan.THREE_NODES_MANY_PARTITIONS
 
 
 def series(*values, failures=()):
@@ -55,8 +55,8 @@ class Tables(unittest.TestCase):
     def test_a_loss_is_a_ratio_below_one(self):
         results = full_results()
         results.loads["produce-1000"][plan.HIGHWATER] = series(40, 40, 40)
-        row = "| produce, 1,000 partitions | 40.0 ±0% | 100 ±10% | 0.40 | 100 ±10% | 100 ±10% | - |"
-        self.assertIn(row, tables.page_blocks(results)["throughput"])
+        row = "| 1,000 partitions: records/s | 40.0 ±0% | 100 ±10% | 0.40 | - | 100 ±10% |"
+        self.assertIn(row, tables.page_blocks(results)["sustained"])
         self.assertIn("1,000 partitions, records/s | 40.0 | 100 |", tables.readme_blocks(results)["headline"])
 
     def test_a_skipped_server_is_named_with_the_reason(self):
@@ -71,10 +71,10 @@ class Tables(unittest.TestCase):
         results.loads["latency"] = {plan.HIGHWATER: series(1, failures=["timeout"])}
         self.assertIn("| ms, 2 rounds |", tables.page_blocks(results)["latency"])
         results.loads["produce-1000"] = {plan.HIGHWATER: series(1)}
-        self.assertIn("| records/s, 1 to 3 rounds |", tables.page_blocks(results)["throughput"])
+        self.assertIn("| long runs, 1 to 3 rounds |", tables.page_blocks(results)["sustained"])
 
     def test_every_planned_load_has_a_row(self):
-        shown = {load for _, load, _ in tables.THROUGHPUT + tables.LATENCY + tables.REPLICATED}
+        shown = {load for _, load, _ in tables.SUSTAINED + tables.THROUGHPUT + tables.LATENCY + tables.REPLICATED}
         self.assertEqual(shown, set(LOG_LOADS))
 
     def test_later_binaries_are_divided_by_the_first(self):
@@ -104,8 +104,8 @@ class Pages(unittest.TestCase):
         for benchmark in (groups, mirror, perftest, redis, sqs, tiered):
             with self.subTest(benchmark.__name__):
                 self.assertNotEqual(markers.replace_blocks(page, benchmark.report(Results(about=about)).blocks), page)
-        for name, labels in mixed.SHOWN.items():
-            loads = mixed.TABLES[name].loads
+        for name, (table, labels) in mixed.SHOWN.items():
+            loads = mixed.TABLES[table].loads
             rows = {f"{label}: {mixed.FIGURES[it]}" for label, load in loads.items() for it in load.figures}
             self.assertLessEqual(set(labels), rows)
             self.assertIn(markers.begin(name), page)
@@ -118,6 +118,17 @@ class Pages(unittest.TestCase):
             write_pages(self.root, results)
             headline = tables.readme_blocks(results)["headline"]
             self.assertEqual((self.root / README).read_text(), f"{before}\n{headline}\n{after}")
+
+    def test_a_run_of_one_part_leaves_the_figures_of_the_others(self):
+        (self.root / README).write_text(f"{markers.begin('headline')}\n{markers.end('headline')}\n")
+        results = full_results()
+        write_pages(self.root, results)
+        results.loads = {"produce-1": {plan.HIGHWATER: series(7)}}
+        write_pages(self.root, results)
+        self.assertIn("| publish | 100 ±10% |", (self.root / PAGE).read_text())
+        self.assertIn("| 1 partition: records/s | 7.0 |", (self.root / PAGE).read_text())
+        self.assertIn("| idle memory, MiB | 100 | 100 | - | 100 | 100 |", (self.root / README).read_text())
+        self.assertIn("| produce, 1 partition, records/s | 7.0 |", (self.root / README).read_text())
 
     def test_missing_swapped_and_repeated_markers_are_refused(self):
         begin, end = markers.begin("cpu"), markers.end("cpu")
