@@ -55,7 +55,7 @@ def prepare(arguments: argparse.Namespace) -> Parts:
     binary = arguments.binary or build_release()
     results = Results(skipped=skipped)
     if arguments.smoke:
-        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 1, 110, 1, 2000)
+        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 3, 110, 1, 2000)
     generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=100_000 * arguments.seconds)
     return Parts(binary, peers, generator, data, arguments.rounds, JVM_WARM_UP_SECONDS, results, arguments.sustained)
 
