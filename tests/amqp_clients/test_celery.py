@@ -3,10 +3,11 @@
 import os
 import subprocess
 import sys
+import time
 
 import pytest
 
-from cluster import SECONDS_MAX, url
+from cluster import SECONDS_MAX, command, url
 from tasks import app, square, succeed_at_attempt
 
 
@@ -38,6 +39,21 @@ def test_a_task_is_retried():
 
 def test_remote_control_reaches_the_worker():
     assert app.control.ping(["one@test"], timeout=SECONDS_MAX) == [{"one@test": {"ok": "pong"}}]
+
+
+def test_a_tenant_is_limited_and_holds_up_no_other():
+    command("queue set celery --tenant-header tenant")
+    command("queue tenant celery slow --rate 1/h")
+    command("queue tenant celery steady --rate 5/s:1")
+    # More than the worker's prefetch, which tasks that wait for Celery's own rate limit would fill.
+    waiting = [square.apply_async([1], headers={"tenant": "slow"}) for _ in range(10)]
+    began = time.monotonic()
+    results = [square.apply_async([2], headers={"tenant": "steady"}) for _ in range(6)]
+    assert [result.get(SECONDS_MAX) for result in results] == [4] * 6
+    assert time.monotonic() - began >= 0.99
+    assert sum(result.ready() for result in waiting) <= 1
+    command("queue tenant celery slow --remove")
+    assert [result.get(SECONDS_MAX) for result in waiting] == [1] * 10
 
 
 def test_more_scheduled_tasks_than_the_prefetch_do_not_stall_the_worker():

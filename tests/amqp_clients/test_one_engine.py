@@ -69,3 +69,13 @@ def test_a_paused_queue_delivers_when_it_is_resumed(here, there):
     inbox = there.consume(queue)
     command(f"queue resume {queue} --group amqp")
     assert texts(there.fill(inbox, 1)) == ["held"]
+
+
+def test_a_length_limit_drops_the_oldest_messages_of_a_queue_at_its_rate(here):
+    queue = here.queue(max_length=3)
+    command(f"queue set {queue} --rate 1/h:3 --tenant-header tenant")
+    here.send(queue, "a", "b", "c", "d", headers={"tenant": "busy"})
+    here.send(queue, "e", headers={"tenant": "small"})
+    here.send(queue, "f", headers={"tenant": "busy"})
+    until("the first three are dropped", lambda: here.ready(queue) == 3)
+    assert sorted(texts(here.take(queue, 3))) == ["d", "e", "f"]

@@ -22,7 +22,7 @@ async fn output(mut command: Command) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_prints_what_the_page_says() {
-    if !Command::new("curl").args(["--json", "", "--version"]).output().is_ok_and(|ran| ran.status.success()) {
+    if !has_curl() {
         return skip("docs/protocols/http.md", "no curl with --json");
     }
     let mut cluster = Cluster::new(&highwater_binary(), 3, &[("http.webhook_networks", "127.0.0.1/32")]).await;
@@ -41,6 +41,23 @@ async fn the_command_line_prints_what_the_page_about_compaction_says() {
     let (_, page) = page.split_once("\n## Compaction").expect("the section");
     prints_what_it_says(&page.replace(" highwater ", &format!(" '{}' ", cluster.binary().display())), 3, &cluster)
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_print_what_the_page_about_jobs_says() {
+    if !has_curl() {
+        return skip("docs/start/jobs.md", "no curl with --json");
+    }
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
+    cluster.start().await;
+    let page = std::fs::read_to_string(root().join("docs/start/jobs.md")).expect("the page");
+    let page = page.replace("localhost:7480", cluster.http_address(1));
+    prints_what_it_says(&page.replace(" highwater ", &format!(" '{}' ", cluster.binary().display())), 15, &cluster)
+        .await;
+}
+
+fn has_curl() -> bool {
+    Command::new("curl").args(["--json", "", "--version"]).output().is_ok_and(|ran| ran.status.success())
 }
 
 /// Runs the commands of a page, of which it has more than `least`.

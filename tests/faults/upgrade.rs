@@ -113,6 +113,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if old_level < FeatureLevel::NINETEEN.get() {
         tokio::task::block_in_place(|| refuses_a_standby(&new, scene.cluster.kafka_address(1)));
     }
+    if old_level < FeatureLevel::QUEUE_LIMITS.get() {
+        tokio::task::block_in_place(|| refuses_limits(&new, &scene));
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -142,6 +145,24 @@ fn refuses_a_limit_of_attempts_for_amqp(new: &Path, server: &str) {
     run(&["amqp", "import", "-"], &definitions.to_string()).ok();
     let refused = run(&["queue", "set", "limited", "-g", "amqp", "--max-attempts", "2"], "");
     assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{refused:?}");
+}
+
+/// Checks that neither a new node nor an old one seems to accept a limit that an old leader would ignore.
+fn refuses_limits(new: &Path, scene: &Scene) {
+    let run = |node: u64, line: &str| {
+        highwater(&new.to_string_lossy(), scene.cluster.address(node), &line.split(' ').collect::<Vec<_>>(), b"")
+    };
+    run(1, "topic create throttled").ok();
+    run(1, "queue set throttled -g g --rate off").ok();
+    for (node, line, reason) in [
+        (1, "queue set throttled -g g --rate 1/s", "upgrade all nodes"),
+        (1, "queue tenant throttled a -g g --concurrency 1", "upgrade all nodes"),
+        (3, "queue set throttled -g g --rate 1/s", "too old"),
+    ] {
+        let refused = run(node, line);
+        assert!(refused.code != Some(0) && refused.stderr.contains(reason), "{line}: {refused:?}");
+    }
+    run(1, "topic delete throttled --yes").ok();
 }
 
 /// Checks that nothing is stored or sent that the node which is not upgraded could not read.

@@ -88,3 +88,25 @@ def test_the_retention_period_ends_messages_that_are_already_there(nodes, create
     assert bodies(queue.receive()) == ["0"]
     until("the others are not counted", lambda: queue.counts() == (0, 1, 0))
     assert json.loads(nodes.http(f"/v1/queues/{queue.name}/sqs"))["dead"] == 0
+
+
+def test_message_groups_are_the_tenants_of_a_limit(nodes, create):
+    queue = create(VisibilityTimeout=600)
+    nodes.command(f"queue set {queue.name} --tenant-concurrency 2 --look-ahead 4")
+    queue.send(*["busy"] * 12, MessageGroupId="busy")
+    queue.send("small", MessageGroupId="small")
+    taken = queue.take(3)
+    assert sorted(bodies(taken)) == ["busy", "busy", "small"]
+    assert queue.receive(WaitTimeSeconds=1) == []
+    queue.delete(*taken)
+    assert [it["Attributes"]["ApproximateReceiveCount"] for it in queue.take(2)] == ["1", "1"]
+
+
+def test_a_rate_slows_a_receiver_down(nodes, create):
+    queue = create(VisibilityTimeout=600)
+    nodes.command(f"queue set {queue.name} --tenant-header tenant --tenant-rate 5/s:1")
+    queue.send(*"abcdef", MessageAttributes={"tenant": {"DataType": "String", "StringValue": "acme"}})
+    queue.send("other")
+    began = time.monotonic()
+    assert "other" in bodies(queue.take(7))[:2]
+    assert time.monotonic() - began >= 0.99

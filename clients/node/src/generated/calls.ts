@@ -124,6 +124,8 @@ export const CALLS = {
   settle: { method: QueueService.method.settle, isReadOnly: false },
   /** Creates a group, or changes the settings that are given. */
   setQueue: { method: QueueService.method.setQueue, isReadOnly: false },
+  /** Changes the limits of one tenant of a group, which replace `tenant_rate` and `tenant_concurrency` for it. */
+  setTenantLimits: { method: QueueService.method.setTenantLimits, isReadOnly: false },
   /** Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the AMQP or SQS queue of this group. */
   deleteQueue: { method: QueueService.method.deleteQueue, isReadOnly: false },
   /** Cancels all messages that wait in a group. Dead messages and those that a worker has stay, except in an SQS queue. */
@@ -140,7 +142,7 @@ export const CALLS = {
   resumeQueue: { method: QueueService.method.resumeQueue, isReadOnly: false },
   /** Sets or changes the delivery time of a message that no worker has. */
   reschedule: { method: QueueService.method.reschedule, isReadOnly: false },
-  /** Cancels a message that no worker has. */
+  /** Cancels a message. One that a worker has is refused, unless `running` is set. */
   cancel: { method: QueueService.method.cancel, isReadOnly: false },
   /** Returns dead messages, with the journal of their attempts. */
   listDead: { method: QueueService.method.listDead, isReadOnly: true },

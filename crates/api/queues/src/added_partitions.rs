@@ -82,7 +82,8 @@ impl QueueService {
                 topic,
                 group,
                 partition,
-                settings: first.settings,
+                settings: first.settings.clone(),
+                tenant_limits: first.tenant_limits.clone(),
                 if_missing: true,
                 ..Default::default()
             };

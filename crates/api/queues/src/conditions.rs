@@ -197,6 +197,7 @@ impl LedPartition {
             oldest_age_ms: due.filter(|due| *due <= now).map(|due| now.ms_since(due)),
             role: role.unwrap_or_default().into(),
             holders: holders.into_iter().map(consumer).collect(),
+            is_limited: self.handle.queues().activity().is_limited(group),
         };
         Some((condition, head))
     }

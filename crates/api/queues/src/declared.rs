@@ -16,7 +16,7 @@ use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicId, TopicName, 
 
 use crate::calls::FindAssignees;
 use crate::local::NO_NAME;
-use crate::{LocalQueue, QueueService, Worker};
+use crate::{LocalQueue, QueueService, Worker, tenants};
 use highwater_api_log::topics::partitions_of;
 
 /// The queue that a queue group belongs to, as the protocol that has defined it knows it. The workers of the other
@@ -221,14 +221,15 @@ impl QueueService {
             && let Some(topic) = declared.topic(&self.router.image()).cloned()
         {
             let node = self.as_node().into_entry_node();
-            first = Box::pin(node.queue_config(topic.as_str(), &local.group)).await?;
+            first = Box::pin(node.first_partition(topic.as_str(), &local.group)).await?;
         }
         let configure = |now: Option<QueueConfig>| {
             let image = self.router.image();
-            let before = now.or_else(|| Some(declared.config_like(&image, first?)));
+            let before = now.or_else(|| Some(declared.config_like(&image, first.as_ref()?.config)));
             adjust(declared.config(&image, before))
         };
-        local.declare(configure).await
+        let tenants = tenants::changes_of(first.as_ref().map_or(&[], |first| &first.tenant_limits))?;
+        local.declare(tenants, configure).await
     }
 
     /// Refuses to give a queue group to a new queue if its present clients could not go on with it.
@@ -373,7 +374,7 @@ impl QueueService {
         // Nodes below this level forward all settings, whichever the operator has named.
         next.counts_requeues |= matches!(declared, Declared::Amqp(_))
             && self.router.image().feature_level() >= FeatureLevel::THIRTEEN
-            && settings.is_some_and(|given| given.attempts_max.is_some() || given.backoff.is_some());
+            && settings.as_ref().is_some_and(|given| given.attempts_max.is_some() || given.backoff.is_some());
         Ok(next)
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_api_core::error::Result;
 use highwater_broker::queues::WorkerCount;
-use highwater_groups::queue::{GroupId, Pause, PausedBy, QueueConfig};
+use highwater_groups::queue::{GroupId, Pause, PausedBy};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, Offset, Operation, Timestamp, TopicName};
@@ -14,7 +14,7 @@ use crate::limits::{Part, messages_max};
 use crate::partitions::{LedPartition, offset_of};
 use crate::records::{read_by_offset, read_in_time};
 use crate::status::status;
-use crate::{QueueService, listing, settings};
+use crate::{QueueService, listing, settings, tenants};
 
 /// The longest wait for the age of a message in the bucket. A worker begins with a description, so it must not stall.
 const AGE_WAIT: Duration = Duration::from_millis(200);
@@ -134,10 +134,13 @@ impl LedPartition {
                 oldest_age_ms: None,
                 done_ranges: u32::try_from(stats.done_ranges).unwrap_or(u32::MAX),
                 log_end: context.log_end.to_wire(),
+                limit: tenants::limit_to_wire(stats.limit).into(),
             };
-            (described, *queue.config())
+            // All partitions have the same limits, and only those of the first are used.
+            let tenant_limits = if partition == 0 { tenants::to_wire(queue.tenant_limits()) } else { Vec::new() };
+            (described, *queue.config(), tenant_limits)
         });
-        let (mut described, config): (v1::QueuePartition, QueueConfig) = described.await?;
+        let (mut described, config, tenant_limits) = described.await?;
         if let Some(oldest) = described.oldest_offset.and_then(Offset::from_wire) {
             let stored = match read_in_time(&self.handle, &[oldest], AGE_WAIT).await {
                 Err(error) if error.is_unreadable() => None,
@@ -153,6 +156,7 @@ impl LedPartition {
             settings: Some(settings::to_wire(&config)),
             workers: described.connected_workers,
             partitions: vec![described],
+            tenant_limits,
         })
     }
 

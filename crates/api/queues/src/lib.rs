@@ -51,6 +51,7 @@ pub mod share_queue;
 pub mod sqs_queues;
 mod status;
 pub mod summary;
+mod tenants;
 mod token;
 mod watch;
 pub mod webhooks;

@@ -15,7 +15,7 @@ use highwater_api_core::forward::done_in_part;
 use highwater_broker::partition::PartitionHandle;
 pub use highwater_broker::queues::OpenStream as Presence;
 use highwater_broker::queues::{Lent, QueueError, QueueHandle, WorkerCount, received};
-use highwater_groups::queue::{Answer, Command, GroupId, OnExpiry, QueueConfig, WorkerId};
+use highwater_groups::queue::{Answer, Command, GroupId, OnExpiry, QueueConfig, TenantChange, WorkerId};
 use highwater_routing::topology::{QUEUE_GROUP, SQS_GROUP};
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot::Receiver;
@@ -93,13 +93,17 @@ impl LocalQueue {
     }
 
     /// Creates the queue so that it begins at `start`, unless it exists.
-    pub(crate) async fn create(&self, config: QueueConfig, start: Offset) -> Result<()> {
-        Ok(self.engine()?.create_at(&self.group, config, start).await.map(drop)?)
+    pub(crate) async fn create(&self, config: QueueConfig, tenants: Vec<TenantChange>, start: Offset) -> Result<()> {
+        Ok(self.engine()?.create_at(&self.group, config, tenants, start).await.map(drop)?)
     }
 
-    /// Creates the queue, or changes its settings. `configure` gets those that it has.
-    pub(crate) async fn declare(&self, configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig) -> Result<()> {
-        let Some(old) = self.config() else { return self.create(configure(None), Offset::ZERO).await };
+    /// Creates the queue with the limits of these tenants, or changes its settings. `configure` gets those that it has.
+    pub(crate) async fn declare(
+        &self,
+        tenants: Vec<TenantChange>,
+        configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig,
+    ) -> Result<()> {
+        let Some(old) = self.config() else { return self.create(configure(None), tenants, Offset::ZERO).await };
         let config = configure(Some(old));
         if old.on_expiry == OnExpiry::Drop && config.on_expiry == OnExpiry::Dead && self.group.as_str() == QUEUE_GROUP {
             // The queue gets a dead-letter exchange, and its mover may not have seen all earlier deaths. An attached

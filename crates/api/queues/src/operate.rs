@@ -14,9 +14,16 @@ use prost::Message;
 
 use crate::outcomes::mismatched;
 use crate::partitions::{LedPartition, PartitionRequest, offset_of};
-use crate::{LocalQueue, QueueService, settings};
+use crate::{LocalQueue, QueueService, settings, tenants};
 use highwater_api_core::ApiError;
 use highwater_types::PartitionId;
+
+/// What a queue group has in the first partition of its topic.
+#[derive(Default)]
+pub(crate) struct FirstPartition {
+    pub(crate) config: QueueConfig,
+    pub(crate) tenant_limits: Vec<v1::TenantLimits>,
+}
 
 impl QueueService {
     /// Creates a queue group or changes its settings. All partitions get the settings of the first partition, with the
@@ -26,20 +33,27 @@ impl QueueService {
         if let Some(start) = request.share_start_offset {
             return self.restart_for_coordinator(&request, start).await;
         }
+        self.check_limits(&request)?;
         let may_redeclare = self.may_ask_others() && request.partition.unwrap_or(0) == 0;
         let declared = if may_redeclare { self.declared(&request.topic, &request.group) } else { None };
         if request.partition.is_some() && declared.is_none() {
             return self.set_in_partitions(&request).await;
         }
-        let now = self.queue_config(&request.topic, &group).await?;
-        let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
+        let first = self.first_partition(&request.topic, &group).await?;
+        let now = first.as_ref().map(|first| first.config);
+        let given = request.settings.clone().unwrap_or_default();
+        let config = settings::changed(now.unwrap_or_default(), &given)?;
+        // A partition that lacks the queue group has to get the limits of its tenants too.
+        if first.is_some_and(|first| !first.tenant_limits.is_empty()) {
+            Box::pin(self.prepare_queue(&request.topic, &group, request.partition)).await?;
+        }
         if !request.if_missing && now.is_some_and(|now| config.lease_total_ms_max < now.lease_total_ms_max) {
             self.check_webhook_timeouts(&request.topic, &group, &config)?;
         }
         if let Some(declared) = declared {
             if !request.if_missing {
                 self.within_declaration(&request, &now.unwrap_or_default(), config)?;
-                self.redeclare(&declared, &request.settings.unwrap_or_default()).await?;
+                self.redeclare(&declared, &given).await?;
             }
             // The leaders have to know which settings were named.
             return self.set_in_partitions(&request).await;
@@ -126,11 +140,13 @@ impl QueueService {
         let offset = offset_of(request.offset)?;
         let deliver_at = Timestamp::from_ms(request.deliver_at_ms);
         let command = Command::Reschedule { offset, deliver_at };
+        self.identify_topic(&TopicName::new(&request.topic)?, &request.topic_id).await?;
         self.run_command(methods::RESCHEDULE, &request, &request.group, command).await
     }
 
     pub async fn cancel_message(&self, request: v1::CancelRequest) -> Result<v1::CancelResponse> {
-        let command = Command::Cancel { offset: offset_of(request.offset)? };
+        let command = Command::Cancel { offset: offset_of(request.offset)?, ends_lease: request.running };
+        self.identify_topic(&TopicName::new(&request.topic)?, &request.topic_id).await?;
         self.run_command(methods::CANCEL, &request, &request.group, command).await
     }
 
@@ -154,6 +170,11 @@ impl QueueService {
     /// Returns the settings of a queue group, as known to the first partition; `None` if the queue group does not
     /// exist.
     pub async fn queue_config(&self, topic: &str, group: &GroupId) -> Result<Option<QueueConfig>> {
+        Ok(self.first_partition(topic, group).await?.map(|first| first.config))
+    }
+
+    /// Does the same for all that further partitions copy.
+    pub(crate) async fn first_partition(&self, topic: &str, group: &GroupId) -> Result<Option<FirstPartition>> {
         let request =
             v1::DescribeQueueRequest { topic: topic.to_owned(), group: group.to_string(), partition: Some(0) };
         match self.describe_queue(request).await {
@@ -164,7 +185,9 @@ impl QueueService {
                     .map(|count| ShareConfig { first_partitions: Some(count), ..ShareConfig::default() });
                 // The arguments of an AMQP queue can ask for more attempts than a request.
                 let has_high_limit = settings.attempts_max.is_some_and(|max| u64::from(max) > ATTEMPTS_MAX.max);
-                Ok(Some(settings::changed(QueueConfig { share, has_high_limit, ..QueueConfig::default() }, &settings)?))
+                let config =
+                    settings::changed(QueueConfig { share, has_high_limit, ..QueueConfig::default() }, &settings)?;
+                Ok(Some(FirstPartition { config, tenant_limits: answer.tenant_limits }))
             }
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(None),
             Err(error) => Err(error),
@@ -186,7 +209,7 @@ impl QueueService {
                 _ => Ok(QueueConfig::default()),
             };
         }
-        let config = self.queue_config(topic, group).await?.unwrap_or_default();
+        let FirstPartition { config, tenant_limits } = self.first_partition(topic, group).await?.unwrap_or_default();
         let request = v1::SetQueueRequest {
             topic: topic.to_owned(),
             group: group.to_string(),
@@ -197,6 +220,7 @@ impl QueueService {
             if_missing: true,
             share_start_offset: None,
             share_start_is_copied: false,
+            tenant_limits,
         };
         self.set_in_partitions(&request).await?;
         Ok(config)
@@ -247,14 +271,18 @@ async fn set_in(
     // The host of a further partition may not have created the group yet.
     let declared = service.declared(&request.topic, &request.group).filter(|_| now.is_none() && led.number.get() > 0);
     let before = now.or_else(|| Some(declared.as_ref()?.config(&service.router.image(), None))).unwrap_or_default();
-    let mut config = settings::changed(before, &request.settings.unwrap_or_default())?;
+    let mut config = settings::changed(before, &request.settings.clone().unwrap_or_default())?;
     if let Some(declared) = declared.filter(|_| request.if_missing) {
         config = declared.config_like(&service.router.image(), config);
     }
     let mut config = service.within_declaration(request, &before, config)?;
     // The groups of a stream begin without a limit.
     config.retries_without_limit &= now.is_none_or(|now| now.attempts_max == config.attempts_max);
-    let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;
+    let mut is_new = false;
+    if now.is_none() {
+        let tenants = tenants::changes_of(&request.tenant_limits)?;
+        is_new = queues.create_with_tenants(&group, service.with_creator(config), tenants, request.from_end).await?;
+    }
     if !is_new && request.if_missing {
         config = queues.config(&group).unwrap_or(config);
     } else if !is_new {

@@ -85,7 +85,7 @@ macro_rules! partition_requests {
 
 partition_requests! {
     CancelRequest DeleteQueueRequest DescribeQueueRequest ListQueueConditionsRequest ListQueuesRequest LocateRequest PauseQueueRequest
-    PeekQueueRequest PurgeQueueRequest RescheduleRequest ResumeQueueRequest SetQueueRequest
+    PeekQueueRequest PurgeQueueRequest RescheduleRequest ResumeQueueRequest SetQueueRequest SetTenantLimitsRequest
 }
 
 impl QueueService {

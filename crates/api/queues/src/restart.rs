@@ -76,8 +76,8 @@ impl QueueService {
         if queues.config(group).is_none() {
             let settings = self.router.image().group_config(group.as_str());
             // The first partition may be on a third node.
-            let config = first_config(&self.clone().into_entry_node(), &topic, group, &settings).await?;
-            if queues.create_at(group, config, start).await? && delivered_below.is_none() {
+            let (config, tenants) = first_config(&self.clone().into_entry_node(), &topic, group, &settings).await?;
+            if queues.create_at(group, config, tenants, start).await? && delivered_below.is_none() {
                 return Ok(());
             }
         }

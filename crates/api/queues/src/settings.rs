@@ -1,9 +1,13 @@
 //! Converts the settings of a queue group from and to the wire.
 
+use std::fmt::Display;
+use std::str::FromStr;
+
 use highwater_api_core::error::{ApiError, Result};
 use highwater_groups::queue::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_backoff::Kind;
+use highwater_types::queue::{QueueRate, TenantHeader};
 use highwater_types::queue_settings;
 
 /// Derives both conversions from the table of settings.
@@ -11,7 +15,7 @@ macro_rules! derive_conversions {
     ($($key:ident, $field:ident: $kind:ident, $option:literal, $description:literal $(, $number:expr)?;)*) => {
         /// Applies the settings in a request; absent ones stay unchanged.
         pub(super) fn changed(config: QueueConfig, settings: &v1::QueueSettings) -> Result<QueueConfig> {
-            let changed = QueueConfig { $($key: Setting::changed(config.$key, settings.$key)?,)* ..config };
+            let changed = QueueConfig { $($key: Setting::changed(config.$key, Clone::clone(&settings.$key))?,)* ..config };
             changed.check()?;
             Ok(changed)
         }
@@ -57,6 +61,28 @@ impl Setting<Option<u32>> for usize {
         Some(u32::try_from(self).unwrap_or(u32::MAX))
     }
 }
+
+/// Parses the text form of a setting.
+pub(super) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T> {
+    text.parse().map_err(|error| ApiError::invalid(format!("{text:?} is invalid: {error}")))
+}
+
+/// Implements [`Setting`] for the types that have their text form on the wire.
+macro_rules! text_settings {
+    ($($Type:ty),+) => {$(
+        impl Setting<Option<String>> for $Type {
+            fn changed(self, given: Option<String>) -> Result<Self> {
+                given.as_deref().map_or(Ok(self), parse)
+            }
+
+            fn into_wire(self) -> Option<String> {
+                Some(self.to_string())
+            }
+        }
+    )+};
+}
+
+text_settings!(QueueRate, TenantHeader);
 
 impl Setting<i32> for Order {
     fn changed(self, given: i32) -> Result<Self> {

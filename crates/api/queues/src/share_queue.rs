@@ -3,7 +3,7 @@
 use highwater_api_core::Result;
 use highwater_api_log::local_replica::LocalReplica;
 use highwater_broker::partition::Position;
-use highwater_groups::queue::{Backoff, GroupId, QueueConfig, ShareConfig};
+use highwater_groups::queue::{Backoff, GroupId, QueueConfig, ShareConfig, TenantChange};
 use highwater_metadata::{GroupConfig, ShareReset, Topic};
 use highwater_types::Timestamp;
 
@@ -60,20 +60,20 @@ pub async fn prepare(
     settings: &GroupConfig,
 ) -> Result<()> {
     let Some(config) = queue.config() else { return create(service, replica, queue, settings).await };
-    queue.declare(|_| with_settings(config, settings)).await
+    queue.declare(Vec::new(), |_| with_settings(config, settings)).await
 }
 
-/// Returns the settings for a new queue of a group in a partition of this topic.
+/// Returns the settings and the limits of tenants for a new queue of a group in a partition of this topic.
 pub(crate) async fn first_config(
     service: &QueueService,
     topic: &Topic,
     group: &GroupId,
     settings: &GroupConfig,
-) -> Result<QueueConfig> {
-    Ok(service.with_creator(match service.queue_config(topic.name.as_str(), group).await? {
-        Some(of_first_partition) => with_settings(of_first_partition, settings),
-        None => config_of(settings, topic.partition_count()),
-    }))
+) -> Result<(QueueConfig, Vec<TenantChange>)> {
+    let Some(first) = service.first_partition(topic.name.as_str(), group).await? else {
+        return Ok((service.with_creator(config_of(settings, topic.partition_count())), Vec::new()));
+    };
+    Ok((service.with_creator(with_settings(first.config, settings)), crate::tenants::changes_of(&first.tenant_limits)?))
 }
 
 async fn create(
@@ -82,7 +82,7 @@ async fn create(
     queue: &LocalQueue,
     settings: &GroupConfig,
 ) -> Result<()> {
-    let config = first_config(service, &replica.topic, &queue.group, settings).await?;
+    let (config, tenants) = first_config(service, &replica.topic, &queue.group, settings).await?;
     // Producers may find an added partition before the group does, and those records must not be skipped.
     let is_added =
         config.share.and_then(|share| share.first_partitions).is_none_or(|count| replica.partition.get() >= count);
@@ -95,7 +95,7 @@ async fn create(
     };
     let start = replica.handle.start_of(position).await?;
     let start = if config.reads_uncommitted() { start.position.offset } else { start.offset };
-    queue.create(config, start).await
+    queue.create(config, tenants, start).await
 }
 
 #[cfg(test)]

@@ -74,6 +74,8 @@ pub struct QueueSummary {
     pub oldest_age_ms: Option<u64>,
     /// A worker that has messages and settles none.
     pub stuck: Option<v1::QueueConsumer>,
+    /// True if a limit on rate or concurrency holds back the messages of a partition.
+    pub is_limited: bool,
     /// The messages that are neither done nor dead.
     pub open: u64,
     /// Those of the open messages that are known not to be due yet.
@@ -199,6 +201,7 @@ impl QueueSummary {
             v1::QueueRole::DeadLetters => "dead-letters",
             v1::QueueRole::Retry => "retry",
             _ if self.unattended > 0 => "no-workers",
+            _ if self.is_limited => "limited",
             _ if self.backlog() == 0 => "idle",
             _ => "working",
         };
@@ -217,6 +220,7 @@ impl QueueSummary {
     pub fn of_description(listing: v1::QueueListing, described: &v1::DescribeQueueResponse) -> Self {
         let mut sum = Self { listing, ..Self::default() };
         for it in &described.partitions {
+            sum.is_limited |= it.limit() != v1::QueueLimit::Unspecified;
             let open = it.waiting + it.leased;
             let delayed = Some(it.delayed);
             let workers = it.connected_workers;
@@ -244,6 +248,7 @@ impl QueueSummary {
 
     pub fn add_condition(&mut self, condition: &v1::QueueCondition) {
         self.oldest_age_ms = self.oldest_age_ms.max(condition.oldest_age_ms);
+        self.is_limited |= condition.is_limited;
         let stuck = condition.holders.iter().filter(|holder| holder.is_stuck).cloned();
         self.stuck = stuck.chain(self.stuck.take()).max_by_key(|holder| holder.silent_ms);
         if condition.role() != v1::QueueRole::Unspecified {

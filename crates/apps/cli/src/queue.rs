@@ -1,4 +1,4 @@
-//! `highwater queue create|set|work|peek|stats|list|replay|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
+//! `highwater queue`: manages work queues on topics.
 //!
 //! Owns: the subcommands, and the code of those that need only one request. The others
 //! have their own files.
@@ -13,6 +13,7 @@ mod settings;
 mod setup;
 mod stats;
 pub(crate) mod status;
+mod tenant;
 mod work;
 
 use clap::{Args, Subcommand};
@@ -35,6 +36,8 @@ pub(crate) enum QueueVerb {
     Create(Box<create::CreateArgs>),
     /// Create a queue group of a topic, or change its settings
     Set(Box<set::SetArgs>),
+    /// Give one tenant limits of its own, or list such tenants
+    Tenant(tenant::TenantArgs),
     /// Run a command for each message
     Work(work::WorkArgs),
     /// Show messages that are not done, without leasing them
@@ -95,11 +98,17 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Cancel a message that no worker has
+    /// Cancel a message
     #[command(override_usage = "\
 highwater queue cancel <QUEUE> [--group <GROUP>]
-           --partition <PARTITION> --offset <OFFSET>")]
-    Cancel(MessageArgs),
+           --partition <PARTITION> --offset <OFFSET> [--running]")]
+    Cancel {
+        #[command(flatten)]
+        message: MessageArgs,
+        /// Cancel it even if a worker has it; it is not retried
+        #[arg(long)]
+        running: bool,
+    },
     /// Change the delivery time of a message that no worker has
     #[command(override_usage = "\
 highwater queue reschedule <QUEUE> [--group <GROUP>]
@@ -145,6 +154,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
     match verb {
         QueueVerb::Create(args) => create::run(&admin, *args).await,
         QueueVerb::Set(args) => set::run(&admin, *args).await,
+        QueueVerb::Tenant(args) => tenant::run(&admin, args).await,
         QueueVerb::Work(args) => work::run(&client, args).await,
         QueueVerb::Peek(args) => peek::run(&admin, args).await,
         QueueVerb::Stats { queue, output } => setup::run(&admin, &queue.resolve(&admin).await?, output).await,
@@ -164,14 +174,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
             pause(&admin, &queue.resolve(&admin).await?, &reason, output).await
         }
         QueueVerb::Resume { queue, output } => resume(&admin, &queue.resolve(&admin).await?, output).await,
-        QueueVerb::Cancel(MessageArgs { queue, partition, offset, output }) => {
-            let queue = queue.resolve(&admin).await?;
-            let QueueName { topic, group, .. } = &queue;
-            admin.cancel(topic.as_str(), group, PartitionId::new(partition), offset).await.about(&queue)?;
-            let text = format!("message {topic}-{partition} {offset} is cancelled for queue group {group}");
-            let what = json!({"partition": partition, "offset": offset.get(), "cancelled": true});
-            output.done(text, &queue.with(what))
-        }
+        QueueVerb::Cancel { message, running } => cancel(&admin, message, running).await,
         QueueVerb::Reschedule { message: MessageArgs { queue, partition, offset, output }, at } => {
             let queue = queue.resolve(&admin).await?;
             let QueueName { topic, group, .. } = &queue;
@@ -183,6 +186,20 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
             output.done(text, &queue.with(what))
         }
     }
+}
+
+async fn cancel(admin: &Admin, message: MessageArgs, running: bool) -> Result<(), CliError> {
+    let MessageArgs { queue, partition, offset, output } = message;
+    let queue = queue.resolve(admin).await?;
+    let QueueName { topic, group, .. } = &queue;
+    let cancelled = match running {
+        true => admin.cancel_running(topic.as_str(), group, PartitionId::new(partition), offset).await,
+        false => admin.cancel(topic.as_str(), group, PartitionId::new(partition), offset).await,
+    };
+    cancelled.about(&queue)?;
+    let text = format!("message {topic}-{partition} {offset} is cancelled for queue group {group}");
+    let what = json!({"partition": partition, "offset": offset.get(), "cancelled": true});
+    output.done(text, &queue.with(what))
 }
 
 /// Purges a queue group, or reports how many messages that would cancel.

@@ -94,6 +94,7 @@ pub use admin::{DeletedTopic, RestoreTopic, RestoredPartition, RestoredTopic};
 pub use admin::{Mirror, MirrorAction, MirrorComparison, MirrorLogin, MirrorOmission, MirrorPatterns, MirrorPlan};
 pub use admin::{MirrorSettings, MirroredGroup, MirroredPartition, MirroredTopic, PlannedTopic, PromotionCheck};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
+pub use admin::{QueueLimit, TenantLimits};
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};
 #[cfg(feature = "json")]
@@ -130,6 +131,7 @@ pub use worker::{SettledMessage, TestMessage, WorkError, Worker, WorkerBuilder, 
 
 pub use bytes::Bytes;
 pub use highwater_types::batch::{BatchError, Compression, HeaderName, RecordHeader};
+pub use highwater_types::queue::{InvalidRate, InvalidTenantHeader, QueueRate, TenantHeader};
 pub use highwater_types::{
     AccessRule, ErrorCode, LeaderEpoch, NodeId, Offset, OffsetRange, Operation, PartitionId, QuotaEntity, QuotaKind,
     ResourceKind, Timestamp, TopicId, TopicName, TopicNameError, limits,

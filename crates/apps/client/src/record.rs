@@ -99,7 +99,7 @@ impl Record {
         self.set_header(PRIORITY, priority.min(PRIORITY_MAX).to_string())
     }
 
-    /// Sets the tenant. Queues serve tenants round-robin, so that one with many messages does not delay the others.
+    /// Sets the tenant. Queues serve the tenant with the fewest leases first, so that one with many messages does not delay the others.
     /// Sent as the header `tenant`.
     pub fn tenant(self, tenant: impl Into<Bytes>) -> Self {
         self.set_header(TENANT, tenant)

@@ -18,6 +18,7 @@ mod dormant;
 mod drivers;
 mod full_disks;
 mod health;
+mod jobs;
 mod machine;
 mod many_streams;
 mod operating;
@@ -80,6 +81,10 @@ table! {
         promises::a_deleted_queue_is_gone: [1, 3],
         promises::a_limit_of_attempts_is_applied_or_refused: [1, 3],
         promises::a_purge_takes_what_waits: [1, 3],
+        jobs::a_running_job_is_cancelled_without_a_retry: [1, 3],
+        jobs::a_rate_holds_across_changes_of_leader: [3],
+        jobs::a_queue_at_its_concurrency_says_so_and_is_not_stuck: [1, 3],
+        jobs::a_tenant_at_its_limit_holds_up_no_other: [1, 3],
         conditions::a_full_disk_loses_nothing: [1, 3],
         full_disks::acks_purges_and_deletions_need_no_free_byte: [1, 3],
         damage::work_goes_on_up_to_a_damaged_message_and_health_names_it: [1],

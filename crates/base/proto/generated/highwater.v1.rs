@@ -8235,7 +8235,7 @@ pub struct QueueBreaker {
     pub probe_after_ms: u64,
 }
 /// The settings of a queue group. Absent in a request: no change, or the default for a new group.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueSettings {
     /// How long a worker may keep a message without extending the lease. Default: 30 s.
     #[prost(uint64, optional, tag = "1")]
@@ -8261,7 +8261,7 @@ pub struct QueueSettings {
     /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this. Default: 10.
     #[prost(uint32, optional, tag = "8")]
     pub oldest_every: ::core::option::Option<u32>,
-    /// The number of messages among which tenants take turns. Default: 10,000.
+    /// The number of deliverable messages that are read ahead. Default: 10,000.
     #[prost(uint32, optional, tag = "9")]
     pub look_ahead: ::core::option::Option<u32>,
     /// The window of a partition: the maximum number of messages that are tracked and not done. Default: 1,000,000.
@@ -8275,8 +8275,60 @@ pub struct QueueSettings {
     pub on_expiry: i32,
     #[prost(message, optional, tag = "13")]
     pub breaker: ::core::option::Option<QueueBreaker>,
+    /// The maximum rate of deliveries, divided among the partitions: COUNT/PERIOD or COUNT/PERIOD:BURST, such as "100/s",
+    /// "5/10m" or "1000/h:50". Default: "off".
+    #[prost(string, optional, tag = "14")]
+    pub rate: ::core::option::Option<::prost::alloc::string::String>,
+    /// The maximum number of leased messages, divided among the partitions. Default: 0, which is no limit.
+    #[prost(uint32, optional, tag = "15")]
+    pub concurrency: ::core::option::Option<u32>,
+    /// The header of a record or an AMQP message, or the attribute of an SQS message, that holds the tenant. Default:
+    /// "default", which is the header `tenant` of a record, and the MessageGroupId in a standard SQS queue.
+    #[prost(string, optional, tag = "16")]
+    pub tenant_header: ::core::option::Option<::prost::alloc::string::String>,
+    /// Like `rate` and `concurrency`, but for each tenant in each partition.
+    #[prost(string, optional, tag = "17")]
+    pub tenant_rate: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "18")]
+    pub tenant_concurrency: ::core::option::Option<u32>,
+}
+/// The limits of one tenant.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantLimits {
+    /// The value of its header, in up to 128 bytes.
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Absent: the group's `tenant_rate` applies.
+    #[prost(string, optional, tag = "2")]
+    pub rate: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: the group's `tenant_concurrency` applies.
+    #[prost(uint32, optional, tag = "3")]
+    pub concurrency: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTenantLimitsRequest {
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// Only this partition. Used between nodes.
+    #[prost(uint32, optional, tag = "3")]
+    pub partition: ::core::option::Option<u32>,
+    /// The value of the tenant's header, in up to 128 bytes. Up to 1,000 tenants of a group can have limits of their own.
+    #[prost(string, tag = "4")]
+    pub tenant: ::prost::alloc::string::String,
+    /// As in QueueSettings. Absent: no change.
+    #[prost(string, optional, tag = "5")]
+    pub rate: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "6")]
+    pub concurrency: ::core::option::Option<u32>,
+    /// First remove the limits that the tenant has.
+    #[prost(bool, tag = "7")]
+    pub remove: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTenantLimitsResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetQueueRequest {
     #[prost(string, tag = "1")]
     pub topic: ::prost::alloc::string::String,
@@ -8299,8 +8351,11 @@ pub struct SetQueueRequest {
     /// A mirror has copied that offset, so its source may have delivered the records that follow it.
     #[prost(bool, tag = "8")]
     pub share_start_is_copied: bool,
+    /// Between nodes, with `if_missing`: the limits of single tenants with which the group is created.
+    #[prost(message, repeated, tag = "9")]
+    pub tenant_limits: ::prost::alloc::vec::Vec<TenantLimits>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQueueResponse {
     /// The settings after the request.
     #[prost(message, optional, tag = "1")]
@@ -8398,7 +8453,7 @@ pub struct QueueOverview {
     /// Absent if a node is too old to count them.
     #[prost(uint32, optional, tag = "5")]
     pub workers: ::core::option::Option<u32>,
-    /// "paused", "stuck", "dead-letters", "retry", "no-workers", "idle" or "working".
+    /// "paused", "stuck", "dead-letters", "retry", "no-workers", "limited", "idle" or "working".
     #[prost(string, tag = "6")]
     pub state: ::prost::alloc::string::String,
     /// For how long the first message that is due and not finished has been due.
@@ -8433,6 +8488,9 @@ pub struct DescribeQueueResponse {
     /// Set if one of Kafka's clients created the group as a share group: the number of partitions that the topic had then.
     #[prost(uint32, optional, tag = "41")]
     pub share_first_partitions: ::core::option::Option<u32>,
+    /// The tenants that have limits of their own, sorted by name. Empty if only a partition other than 0 is described.
+    #[prost(message, repeated, tag = "42")]
+    pub tenant_limits: ::prost::alloc::vec::Vec<TenantLimits>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueuePause {
@@ -8500,6 +8558,9 @@ pub struct QueuePartition {
     pub done_ranges: u32,
     #[prost(int64, tag = "19")]
     pub log_end: i64,
+    /// Unspecified if no limit is reached.
+    #[prost(enumeration = "QueueLimit", tag = "42")]
+    pub limit: i32,
 }
 /// The state of a message in a queue group.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8636,6 +8697,9 @@ pub struct RescheduleRequest {
     /// Milliseconds since 1970-01-01 UTC.
     #[prost(int64, tag = "5")]
     pub deliver_at_ms: i64,
+    /// As in DescribeMessageRequest.
+    #[prost(string, tag = "6")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RescheduleResponse {}
@@ -8649,6 +8713,12 @@ pub struct CancelRequest {
     pub partition: u32,
     #[prost(int64, tag = "4")]
     pub offset: i64,
+    /// Cancel the message even if a worker has it. Its lease ends, and it is not retried.
+    #[prost(bool, tag = "5")]
+    pub running: bool,
+    /// As in DescribeMessageRequest.
+    #[prost(string, tag = "6")]
+    pub topic_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelResponse {}
@@ -8977,6 +9047,40 @@ impl OnExpiry {
             "ON_EXPIRY_UNSPECIFIED" => Some(Self::Unspecified),
             "ON_EXPIRY_DEAD" => Some(Self::Dead),
             "ON_EXPIRY_DROP" => Some(Self::Drop),
+            _ => None,
+        }
+    }
+}
+/// A limit that holds back the deliverable messages of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum QueueLimit {
+    Unspecified = 0,
+    Rate = 1,
+    Concurrency = 2,
+    /// Each tenant with a deliverable message is at its limit of rate or concurrency.
+    Tenants = 3,
+}
+impl QueueLimit {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "QUEUE_LIMIT_UNSPECIFIED",
+            Self::Rate => "QUEUE_LIMIT_RATE",
+            Self::Concurrency => "QUEUE_LIMIT_CONCURRENCY",
+            Self::Tenants => "QUEUE_LIMIT_TENANTS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "QUEUE_LIMIT_UNSPECIFIED" => Some(Self::Unspecified),
+            "QUEUE_LIMIT_RATE" => Some(Self::Rate),
+            "QUEUE_LIMIT_CONCURRENCY" => Some(Self::Concurrency),
+            "QUEUE_LIMIT_TENANTS" => Some(Self::Tenants),
             _ => None,
         }
     }
@@ -9344,6 +9448,31 @@ pub mod queue_service_client {
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "SetQueue"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes the limits of one tenant of a group, which replace `tenant_rate` and `tenant_concurrency` for it.
+        pub async fn set_tenant_limits(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetTenantLimitsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTenantLimitsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/SetTenantLimits",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.QueueService", "SetTenantLimits"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the
         /// AMQP or SQS queue of this group.
         pub async fn delete_queue(
@@ -9545,7 +9674,7 @@ pub mod queue_service_client {
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "Reschedule"));
             self.inner.unary(req, path, codec).await
         }
-        /// Cancels a message that no worker has.
+        /// Cancels a message. One that a worker has is refused, unless `running` is set.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelRequest>,
@@ -9738,6 +9867,14 @@ pub mod queue_service_server {
             tonic::Response<super::SetQueueResponse>,
             tonic::Status,
         >;
+        /// Changes the limits of one tenant of a group, which replace `tenant_rate` and `tenant_concurrency` for it.
+        async fn set_tenant_limits(
+            &self,
+            request: tonic::Request<super::SetTenantLimitsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTenantLimitsResponse>,
+            tonic::Status,
+        >;
         /// Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the
         /// AMQP or SQS queue of this group.
         async fn delete_queue(
@@ -9803,7 +9940,7 @@ pub mod queue_service_server {
             tonic::Response<super::RescheduleResponse>,
             tonic::Status,
         >;
-        /// Cancels a message that no worker has.
+        /// Cancels a message. One that a worker has is refused, unless `running` is set.
         async fn cancel(
             &self,
             request: tonic::Request<super::CancelRequest>,
@@ -10089,6 +10226,52 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetQueueSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/SetTenantLimits" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTenantLimitsSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::SetTenantLimitsRequest>
+                    for SetTenantLimitsSvc<T> {
+                        type Response = super::SetTenantLimitsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTenantLimitsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::set_tenant_limits(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetTenantLimitsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -13204,6 +13387,9 @@ pub struct QueueCondition {
     pub role: i32,
     #[prost(message, repeated, tag = "6")]
     pub holders: ::prost::alloc::vec::Vec<QueueConsumer>,
+    /// A limit on rate or concurrency holds back its deliverable messages.
+    #[prost(bool, tag = "7")]
+    pub is_limited: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListClientsRequest {

@@ -61,6 +61,7 @@ pub const WORK: Method<v1::WorkRequest, v1::WorkResponse> = Method::new("/highwa
 pub const RECEIVE: Method<v1::ReceiveRequest, v1::ReceiveResponse> = Method::new("/highwater.v1.QueueService/Receive");
 pub const SETTLE: Method<v1::SettleRequest, v1::SettleResponse> = Method::new("/highwater.v1.QueueService/Settle");
 pub const SET_QUEUE: Method<v1::SetQueueRequest, v1::SetQueueResponse> = Method::new("/highwater.v1.QueueService/SetQueue");
+pub const SET_TENANT_LIMITS: Method<v1::SetTenantLimitsRequest, v1::SetTenantLimitsResponse> = Method::new("/highwater.v1.QueueService/SetTenantLimits");
 pub const DELETE_QUEUE: Method<v1::DeleteQueueRequest, v1::DeleteQueueResponse> = Method::new("/highwater.v1.QueueService/DeleteQueue");
 pub const PURGE_QUEUE: Method<v1::PurgeQueueRequest, v1::PurgeQueueResponse> = Method::new("/highwater.v1.QueueService/PurgeQueue");
 pub const LIST_QUEUES: Method<v1::ListQueuesRequest, v1::ListQueuesResponse> = Method::new("/highwater.v1.QueueService/ListQueues");

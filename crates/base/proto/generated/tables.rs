@@ -59,6 +59,7 @@ macro_rules! with_simple_calls {
     "/highwater.v1.QueueService/Receive" receive(ReceiveRequest) -> ReceiveResponse = receive_messages, "Returns a few messages, and can wait for them, for clients without streams. The messages stay with the worker until they are settled or their lease expires.";
     "/highwater.v1.QueueService/Settle" settle(SettleRequest) -> SettleResponse = settle_messages, "Settles messages from either Work or Receive.";
     "/highwater.v1.QueueService/SetQueue" set_queue(SetQueueRequest) -> SetQueueResponse = set_queue, "Creates a group, or changes the settings that are given.";
+    "/highwater.v1.QueueService/SetTenantLimits" set_tenant_limits(SetTenantLimitsRequest) -> SetTenantLimitsResponse = set_tenant_limits, "Changes the limits of one tenant of a group, which replace `tenant_rate` and `tenant_concurrency` for it.";
     "/highwater.v1.QueueService/DeleteQueue" delete_queue(DeleteQueueRequest) -> DeleteQueueResponse = delete_queue, "Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the AMQP or SQS queue of this group.";
     "/highwater.v1.QueueService/PurgeQueue" purge_queue(PurgeQueueRequest) -> PurgeQueueResponse = purge_queue, "Cancels all messages that wait in a group. Dead messages and those that a worker has stay, except in an SQS queue.";
     "/highwater.v1.QueueService/ListQueues" list_queues(ListQueuesRequest) -> ListQueuesResponse = list_queues, "Lists the groups of a topic, or of all topics.";
@@ -67,7 +68,7 @@ macro_rules! with_simple_calls {
     "/highwater.v1.QueueService/PauseQueue" pause_queue(PauseQueueRequest) -> PauseQueueResponse = pause_queue, "Stops delivery until ResumeQueue. Workers can still settle the messages that they have.";
     "/highwater.v1.QueueService/ResumeQueue" resume_queue(ResumeQueueRequest) -> ResumeQueueResponse = resume_queue, "Starts the delivery of messages again.";
     "/highwater.v1.QueueService/Reschedule" reschedule(RescheduleRequest) -> RescheduleResponse = reschedule_message, "Sets or changes the delivery time of a message that no worker has.";
-    "/highwater.v1.QueueService/Cancel" cancel(CancelRequest) -> CancelResponse = cancel_message, "Cancels a message that no worker has.";
+    "/highwater.v1.QueueService/Cancel" cancel(CancelRequest) -> CancelResponse = cancel_message, "Cancels a message. One that a worker has is refused, unless `running` is set.";
     "/highwater.v1.QueueService/ListDead" list_dead(ListDeadRequest) -> ListDeadResponse = list_dead, "Returns dead messages, with the journal of their attempts.";
     "/highwater.v1.QueueService/Redrive" redrive(MoveDeadRequest) -> MoveDeadResponse = redrive, "Resets the attempt count of dead messages, so that they are delivered again; they keep their journal. Those in a dead-letter queue return to the queue in which they died.";
     "/highwater.v1.QueueService/DropDead" drop_dead(MoveDeadRequest) -> MoveDeadResponse = drop_dead, "Drops dead messages permanently.";
@@ -163,6 +164,7 @@ macro_rules! with_usual_operations {
     GroupService fence_member(FenceMemberRequest) -> FenceMemberResponse = fence_member, "Removes a member from its group. It may join again as a new member.";
     QueueService settle(SettleRequest) -> SettleResponse = settle_messages, "Settles messages from either Work or Receive.";
     QueueService set_queue(SetQueueRequest) -> SetQueueResponse = set_queue, "Creates a group, or changes the settings that are given.";
+    QueueService set_tenant_limits(SetTenantLimitsRequest) -> SetTenantLimitsResponse = set_tenant_limits, "Changes the limits of one tenant of a group, which replace `tenant_rate` and `tenant_concurrency` for it.";
     QueueService delete_queue(DeleteQueueRequest) -> DeleteQueueResponse = delete_queue, "Deletes a group and the state of its messages. The messages stay in the topic, unless that was created for the AMQP or SQS queue of this group.";
     QueueService purge_queue(PurgeQueueRequest) -> PurgeQueueResponse = purge_queue, "Cancels all messages that wait in a group. Dead messages and those that a worker has stay, except in an SQS queue.";
     QueueService list_queues(ListQueuesRequest) -> ListQueuesResponse = list_queues, "Lists the groups of a topic, or of all topics.";
@@ -170,7 +172,7 @@ macro_rules! with_usual_operations {
     QueueService pause_queue(PauseQueueRequest) -> PauseQueueResponse = pause_queue, "Stops delivery until ResumeQueue. Workers can still settle the messages that they have.";
     QueueService resume_queue(ResumeQueueRequest) -> ResumeQueueResponse = resume_queue, "Starts the delivery of messages again.";
     QueueService reschedule(RescheduleRequest) -> RescheduleResponse = reschedule_message, "Sets or changes the delivery time of a message that no worker has.";
-    QueueService cancel(CancelRequest) -> CancelResponse = cancel_message, "Cancels a message that no worker has.";
+    QueueService cancel(CancelRequest) -> CancelResponse = cancel_message, "Cancels a message. One that a worker has is refused, unless `running` is set.";
     QueueService redrive(MoveDeadRequest) -> MoveDeadResponse = redrive, "Resets the attempt count of dead messages, so that they are delivered again; they keep their journal. Those in a dead-letter queue return to the queue in which they died.";
     QueueService drop_dead(MoveDeadRequest) -> MoveDeadResponse = drop_dead, "Drops dead messages permanently.";
     QueueService locate(LocateRequest) -> LocateResponse = locate_messages, "Returns the state of messages in each queue group.";

@@ -97,7 +97,9 @@ impl FeatureLevel {
     /// The autopilot, the limit of replicas of each node, and topics that get more replicas when the cluster grows. Idle
     /// Raft groups sleep, and new leaders are announced.
     pub const AUTOPILOT: Self = Self::new(26);
+    /// Limits on the rate and the concurrency of queues and their tenants, and the name of the header with the tenant.
+    pub const QUEUE_LIMITS: Self = Self::new(27);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::AUTOPILOT;
+    pub const NEWEST: Self = Self::QUEUE_LIMITS;
 }

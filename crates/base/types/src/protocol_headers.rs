@@ -20,6 +20,11 @@ pub const AMQP_ROUTING_KEY: &str = "amqp.routing-key";
 /// Its properties, among which is its publisher.
 pub const AMQP_PROPERTIES: &str = "amqp.properties";
 
+/// The prefix for a header of an AMQP message whose name has a meaning in a record.
+pub const AMQP_ESCAPE: &str = "amqp.header.";
+/// The same for an attribute of an SQS message.
+pub const SQS_ESCAPE: &str = "sqs.attribute.";
+
 /// The headers that SQS relies on.
 pub const OF_SQS: [&str; 4] = [SQS_SENDER, SQS_MESSAGE_ID, SQS_SOURCE, SQS_RECEIVES];
 /// The headers that AMQP relies on.

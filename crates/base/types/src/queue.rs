@@ -1,6 +1,11 @@
 //! The parts of queues that servers and clients share: record headers, limits, and the settings of a queue group.
 
+mod rate;
 pub mod settings;
+mod tenant_header;
+
+pub use rate::{InvalidRate, QueueRate};
+pub use tenant_header::{InvalidTenantHeader, TenantHeader};
 
 /// The highest priority of a message.
 pub const PRIORITY_MAX: u8 = 9;

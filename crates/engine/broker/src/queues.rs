@@ -17,6 +17,7 @@
 mod active;
 mod activity;
 mod amend;
+mod context;
 mod create;
 mod decider;
 mod error;

@@ -9,6 +9,7 @@ use highwater_notation::text::{exact_duration, ms, parse_duration};
 use highwater_proto::v1::queue_backoff::Kind as Backoff;
 use highwater_proto::v1::{self, OnExpiry, QueueBackoff, QueueBreaker, QueueOrder};
 use highwater_service::default_queue_settings;
+use highwater_types::queue::{QueueRate, TenantHeader};
 use highwater_types::queue_settings;
 use highwater_web::problem::{self, Problem};
 use maud::{Markup, html};
@@ -37,7 +38,7 @@ fn parse_ms(text: &str) -> Result<u64, String> {
     parse_duration(text).map(ms)
 }
 
-fn parse_count(text: &str) -> Result<u32, String> {
+pub(super) fn parse_count(text: &str) -> Result<u32, String> {
     text.parse().map_err(|_| format!("{text:?} is not a whole number from 0 to {}", u32::MAX))
 }
 
@@ -146,6 +147,25 @@ impl Kind for QueueBreaker {
     }
 }
 
+/// Implements [`Kind`] for the types that have their text form on the wire.
+macro_rules! texts {
+    ($($Type:ty),+) => {$(
+        impl Kind for $Type {
+            type Wire = Option<String>;
+
+            fn texts(wire: Self::Wire) -> Vec<String> {
+                wire.into_iter().collect()
+            }
+
+            fn parse(texts: &[&str]) -> Result<Self::Wire, String> {
+                texts.concat().parse::<Self>().map(|value| Some(value.to_string())).map_err(|error| error.to_string())
+            }
+        }
+    )+};
+}
+
+texts!(QueueRate, TenantHeader);
+
 struct Setting {
     option: &'static str,
     description: &'static str,
@@ -160,7 +180,7 @@ macro_rules! derive_settings {
             option: $option,
             description: $description,
             parts: <$kind as Kind>::PARTS,
-            texts: |settings| <$kind as Kind>::texts(settings.$key),
+            texts: |settings| <$kind as Kind>::texts(Clone::clone(&settings.$key)),
             set: |settings, texts| <$kind as Kind>::parse(texts).map(|value| settings.$key = value),
         },)*];
     };
@@ -241,7 +261,7 @@ impl Edited {
         };
         let mut edited = Self::default();
         for setting in SETTINGS.iter().filter(|setting| !values(setting.option).is_empty()) {
-            let (mut settings, texts) = (edited.settings, values(setting.option));
+            let (mut settings, texts) = (edited.settings.clone(), values(setting.option));
             let invalid = |error| Problem::invalid(format!("the setting {} is invalid: {error}", setting.option));
             (setting.set)(&mut settings, &texts).map_err(invalid)?;
             let value = setting.value(&settings);

@@ -84,6 +84,7 @@ fn all_actions() -> Vec<(&'static str, MethodRouter)> {
         action::<actions::DeleteQueue>(),
         action::<actions::Pause>(),
         action::<actions::MoveMessage>(),
+        action::<actions::LimitTenant>(),
         action::<actions::MoveDeadLetters>(),
         action::<actions::ReplayQueue>(),
         action::<actions::KeepHistory>(),

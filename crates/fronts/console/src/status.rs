@@ -103,7 +103,10 @@ pub(super) fn buttons(
                         button { "Redrive…" } button name="drop" value="true" { "Drop…" }
                     }))
                 }
-                MessageState::Leased | MessageState::Settling | MessageState::Done | MessageState::Unspecified => {}
+                MessageState::Leased => {
+                    (form::<MoveMessage>(visit, &[&message[..], &[("running", "true")]].concat(), cancel))
+                }
+                MessageState::Settling | MessageState::Done | MessageState::Unspecified => {}
             }
         }
     }

@@ -9,6 +9,7 @@ mod events;
 mod extract;
 mod groups;
 mod jobs;
+mod limits;
 mod operate;
 mod publish;
 mod purge;
@@ -49,6 +50,10 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(events::follow))
         .routes(routes!(queues::list_queues))
         .routes(routes!(queues::describe_queue, queues::set_queue, queues::delete_queue))
+        .routes(routes!(queues::pause_queue))
+        .routes(routes!(queues::resume_queue))
+        .routes(routes!(limits::describe_limits))
+        .routes(routes!(limits::set_tenant_limits, limits::remove_tenant_limits))
         .routes(routes!(operate::find_queue))
         .routes(routes!(operate::set_history))
         .routes(routes!(operate::replay))
@@ -63,6 +68,8 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(dead::drop_dead))
         .routes(routes!(jobs::submit_job))
         .routes(routes!(jobs::describe_job))
+        .routes(routes!(jobs::cancel_job))
+        .routes(routes!(jobs::reschedule_job))
         .routes(routes!(groups::list_groups))
         .routes(routes!(groups::describe_group))
         .routes(routes!(groups::commit_offsets))

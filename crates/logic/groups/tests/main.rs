@@ -13,6 +13,7 @@ mod queue_delays;
 mod queue_formats;
 mod queue_gaps;
 mod queue_leader;
+mod queue_limits;
 mod queue_model;
 mod queue_ops;
 mod queue_script;

@@ -1,9 +1,9 @@
-//! Priorities hold over a backlog of any length, with a bounded window, also after a change of leader.
+//! Priorities and fairness hold over a backlog of any length, with a bounded window, also after a change of leader.
 
 use std::cell::Cell;
 
 use highwater_groups::queue::{Answer, Command, Message, Order, Outcome, Priority, QueueConfig, Scan, WorkerId};
-use highwater_groups::queue::{KeyHash, Stats};
+use highwater_groups::queue::{KeyHash, Stats, Tenant};
 use highwater_types::{Holes, OffsetRange};
 use proptest::prelude::*;
 
@@ -84,6 +84,52 @@ fn an_urgent_message_never_passes_an_earlier_one_with_its_key() {
     let mut backlog = Backlog::new(config, 100, message);
     let order: Vec<u64> = std::iter::from_fn(|| backlog.work()).filter(|at| [0, 50, 80, 90].contains(at)).collect();
     assert_eq!(order, [90, 0, 50, 80]);
+}
+
+fn of_tenant(at: u64, tenant: u64) -> Message {
+    Message { tenant: Tenant::new(tenant), ..Message::plain(offset(at)) }
+}
+
+#[test]
+fn one_message_behind_a_million_of_another_tenant_is_among_the_next_two_also_for_a_new_leader() {
+    const COUNT: u64 = 1_000_000;
+    for (many, one) in [(1, 2), (0, 2), (1, 0)] {
+        let message = |at| of_tenant(at, if at < COUNT { many } else { one });
+        let mut backlog = Backlog::new(QueueConfig::default(), COUNT + 1, message);
+        assert!([backlog.work(), backlog.work()].contains(&Some(COUNT)));
+        assert!(backlog.stats().ready <= 10_000);
+        let _ = backlog.leader.crash();
+        backlog.leader.log_end += 1;
+        assert!([backlog.work(), backlog.work()].contains(&Some(COUNT + 1)));
+    }
+}
+
+#[test]
+fn many_tenants_take_turns_and_are_forgotten_however_their_messages_lie() {
+    const TENANTS: u64 = 2_000;
+    let layouts: [fn(u64) -> u64; 3] = [|at| at / 10, |at| at % TENANTS, |at| at * 7_919 % 20_000 / 10];
+    for tenant in layouts {
+        let config = QueueConfig { look_ahead: 100, ..QueueConfig::default() };
+        let mut backlog = Backlog::new(config, 10 * TENANTS, |at| of_tenant(at, 1 + tenant(at)));
+        for round in 0..10 {
+            let served: std::collections::BTreeSet<u64> =
+                (0..TENANTS).map(|_| tenant(backlog.work().unwrap())).collect();
+            assert_eq!(served.len() as u64, TENANTS, "round {round}");
+        }
+        assert_eq!(backlog.work(), None);
+        assert!(!backlog.leader.leases().has_tenants());
+        assert!(backlog.read.get() < 200 * TENANTS, "{} offsets were read", backlog.read.get());
+    }
+}
+
+#[test]
+fn a_tenant_never_passes_an_earlier_message_with_its_key() {
+    let message =
+        |at| Message { key: Some(KeyHash::new(if at == 90 { 51 } else { at + 1 })), ..of_tenant(at, at / 90) };
+    let config = QueueConfig { order: Order::Key, look_ahead: 4, ..QueueConfig::default() };
+    let mut backlog = Backlog::new(config, 92, message);
+    let order: Vec<u64> = std::iter::from_fn(|| backlog.work()).filter(|at| [5, 50, 90, 91].contains(at)).collect();
+    assert_eq!(order, [91, 5, 50, 90]);
 }
 
 proptest! {

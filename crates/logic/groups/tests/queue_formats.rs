@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_groups::queue::{
     Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DelayedSpan, DropCause, Ending, GroupId, KeyHash,
     Message, OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason,
-    Scan, TrimCause, WorkerId, record,
+    Scan, TenantChange, TenantLimits, TrimCause, WorkerId, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -24,6 +24,10 @@ const HANDOVER_IMAGE: &str = include_str!("fixtures/v1/queue_handover_image.hex"
 /// With the fields of feature level 15.
 const DELAYS: &str = include_str!("fixtures/v1/queue_delays.hex");
 const DELAYS_IMAGE: &str = include_str!("fixtures/v1/queue_delays_image.hex");
+
+/// With the fields of feature level 27.
+const LIMITS: &str = include_str!("fixtures/v1/queue_limits.hex");
+const LIMITS_IMAGE: &str = include_str!("fixtures/v1/queue_limits_image.hex");
 
 /// With the fields of feature level 16.
 const REPLAYS: &str = include_str!("fixtures/v1/queue_replays.hex");
@@ -87,6 +91,7 @@ fn config() -> QueueConfig {
             window_ms: 5_000,
             probe_after_ms: 2_000,
         }),
+        ..QueueConfig::default()
     }
 }
 
@@ -95,7 +100,7 @@ fn records() -> Vec<QueueRecord> {
     let pause = Pause { by: PausedBy::Breaker, at: wall, reason: Reason::new("8 of 10 attempts failed") };
     let died = |offset, cause, attempt| Change::Died { offset: at(offset), attempts: 1, cause, at: wall, attempt };
     vec![
-        of("mail", Change::Configured { config: config(), start: at(100) }),
+        of("mail", Change::Configured { config: Box::new(config()), start: at(100) }),
         of("mail", Change::Acked { ranges: vec![range(100, 200), range(205, 206), range(1_000, 2_000)] }),
         of("mail", Change::Acked { ranges: vec![range(5_000, 5_001), range(300, 301)] }),
         of("mail", Change::Dropped { cause: DropCause::Cancelled, ranges: vec![range(210, 211)] }),
@@ -111,10 +116,10 @@ fn records() -> Vec<QueueRecord> {
         of("mail", Change::Retained { offset: at(202), record: Bytes::from_static(b"its record") }),
         of("mail", Change::Redriven { ranges: vec![range(204, 205)], at: wall }),
         of("mail", Change::Paused { pause: Some(pause) }),
-        of("plain", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
+        of("plain", Change::Configured { config: Box::default(), start: Offset::ZERO }),
         of("plain", Change::Paused { pause: None }),
         of("plain", Change::Trimmed { start: at(50), cause: TrimCause::Retention, foreign: 0 }),
-        of("gone", Change::Configured { config: QueueConfig::default(), start: Offset::ZERO }),
+        of("gone", Change::Configured { config: Box::default(), start: Offset::ZERO }),
         of("gone", Change::Deleted),
     ]
 }
@@ -128,7 +133,7 @@ fn optional() -> Vec<QueueRecord> {
     ];
     let configured = backoffs.into_iter().map(|backoff| {
         let config = QueueConfig { backoff, order: Order::Partition, breaker: None, oldest_every: 0, ..config() };
-        of("mail", Change::Configured { config, start: at(7) })
+        of("mail", Change::Configured { config: Box::new(config), start: at(7) })
     });
     let wall = Timestamp::from_ms(-3);
     let dropped = |cause, start| of("mail", Change::Dropped { cause, ranges: vec![range(start, start + 1)] });
@@ -262,6 +267,35 @@ fn the_counts_of_deleted_messages_have_the_bytes_of_feature_level_21() {
         [("expired", 1), ("dead_letter", 2), ("cancelled", 3), ("request", 4), ("compaction", 5), ("retention", 6)];
     assert_eq!(queue.deleted_counts(), wanted);
     assert_eq!(queue.counts(), (0, 6, 15));
+}
+
+#[test]
+fn limits_have_the_bytes_of_feature_level_27_and_reach_a_standby() {
+    let config = QueueConfig {
+        rate: "100/s".parse().unwrap(),
+        concurrency: 30,
+        tenant_header: "customer".parse().unwrap(),
+        tenant_rate: "5/10m:2".parse().unwrap(),
+        tenant_concurrency: 3,
+        ..config()
+    };
+    let change = |tenant: &str, resets, rate: Option<&str>, concurrency| TenantChange {
+        tenant: tenant.to_owned(),
+        resets,
+        limits: TenantLimits { rate: rate.map(|rate| rate.parse().unwrap()), concurrency },
+    };
+    let changes = vec![change("a", false, Some("off"), None), change("b", true, Some("1/d"), Some(0))];
+    let records = vec![
+        of("g", Change::Configured { config: Box::new(config), start: at(0) }),
+        of("g", Change::TenantsLimited { changes }),
+    ];
+    check_bytes(("queue_limits", LIMITS), records.clone(), &record::encode(&records), record::decode);
+    let mut image = QueuesImage::default();
+    records.iter().for_each(|record| image.replay(record));
+    check_bytes(("queue_limits_image", LIMITS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+    let mut standby = QueuesImage::default();
+    standby.changes_toward(&image, Offset::MAX).iter().for_each(|record| standby.replay(record));
+    assert_eq!(standby, image);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Checks invariants of one queue under random workers, operators and crashes of its leader:
 //!
-//! - A leader never leases a message to two workers, nor two messages of one key; no cap is exceeded.
+//! - A leader never leases a message to two workers, nor two messages of one key; no cap or concurrency is exceeded.
 //! - A message whose ack was confirmed is not leased again unless it is replayed; only the token of a valid lease has an effect.
 //! - Each recorded failure adds one attempt, except that of a probe. Only a redrive resets them; a crash does not.
 //! - Leases survive a planned change of leader, but a lease whose end anybody has learned of never comes back.
@@ -139,7 +139,7 @@ impl World {
                 let deliver_at = Timestamp::from_ms(self.leader.wall_ms + in_ms);
                 self.send(Command::Reschedule { offset: pick(number, self.leader.log_end), deliver_at });
             }
-            Op::Cancel { pick: number } => self.send(Command::Cancel { offset: pick(number, self.leader.log_end) }),
+            Op::Cancel { pick: number, ends_lease } => self.cancel(pick(number, self.leader.log_end), ends_lease),
             Op::Send(command) => self.send(command),
             Op::Retain { by } => {
                 let open =
@@ -175,6 +175,13 @@ impl World {
                 }
             }
         }
+    }
+
+    fn cancel(&mut self, offset: Offset, ends_lease: bool) {
+        if ends_lease {
+            self.leases.remove(&offset);
+        }
+        self.send(Command::Cancel { offset, ends_lease });
     }
 
     fn replay(&mut self, range: std::ops::Range<u64>) {
@@ -223,6 +230,14 @@ impl World {
         assert!(acquired.leases.is_empty() || self.leases.len() <= config.in_flight_max);
         let of_worker = self.leases.values().filter(|lease| lease.worker == worker).count();
         assert!(acquired.leases.is_empty() || of_worker <= config.worker_in_flight_max);
+        let is_within = |count: usize, limit: u32| limit == 0 || count <= limit as usize;
+        for lease in &acquired.leases {
+            let tenant = self.message(lease.offset).tenant;
+            let of_tenant = self.leases.keys().filter(|other| self.message(**other).tenant == tenant).count();
+            assert!(
+                is_within(self.leases.len(), config.concurrency) && is_within(of_tenant, config.tenant_concurrency)
+            );
+        }
         self.take(decision);
     }
 

@@ -186,11 +186,12 @@ async fn request(grpc: &mut Grpc, step: Step, group: &str, job: Option<&Job>) ->
         }
         Step::Reschedule => {
             let (partition, deliver_at_ms) = (RESCHEDULED, FAR_AWAY_MS);
-            let request = v1::RescheduleRequest { topic, group, partition, offset: 0, deliver_at_ms };
+            let request =
+                v1::RescheduleRequest { topic, group, partition, offset: 0, deliver_at_ms, ..Default::default() };
             grpc.call(methods::RESCHEDULE, request).await.map(drop)
         }
         Step::Cancel => {
-            let request = v1::CancelRequest { topic, group, partition: CANCELLED, offset: 0 };
+            let request = v1::CancelRequest { topic, group, partition: CANCELLED, offset: 0, ..Default::default() };
             grpc.call(methods::CANCEL, request).await.map(drop)
         }
         Step::Fail | Step::Reject => {

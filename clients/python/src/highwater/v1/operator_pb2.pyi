@@ -198,20 +198,22 @@ class ListQueueConditionsResponse(_message.Message):
     def __init__(self, conditions: _Optional[_Iterable[_Union[QueueCondition, _Mapping]]] = ..., is_incomplete: bool = ...) -> None: ...
 
 class QueueCondition(_message.Message):
-    __slots__ = ("topic", "group", "partition", "oldest_age_ms", "role", "holders")
+    __slots__ = ("topic", "group", "partition", "oldest_age_ms", "role", "holders", "is_limited")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OLDEST_AGE_MS_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    IS_LIMITED_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     partition: int
     oldest_age_ms: int
     role: QueueRole
     holders: _containers.RepeatedCompositeFieldContainer[QueueConsumer]
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., role: _Optional[_Union[QueueRole, str]] = ..., holders: _Optional[_Iterable[_Union[QueueConsumer, _Mapping]]] = ...) -> None: ...
+    is_limited: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., role: _Optional[_Union[QueueRole, str]] = ..., holders: _Optional[_Iterable[_Union[QueueConsumer, _Mapping]]] = ..., is_limited: bool = ...) -> None: ...
 
 class ListClientsRequest(_message.Message):
     __slots__ = ("with_rates", "topic", "group")

@@ -30,6 +30,13 @@ class OnExpiry(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ON_EXPIRY_DEAD: _ClassVar[OnExpiry]
     ON_EXPIRY_DROP: _ClassVar[OnExpiry]
 
+class QueueLimit(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    QUEUE_LIMIT_UNSPECIFIED: _ClassVar[QueueLimit]
+    QUEUE_LIMIT_RATE: _ClassVar[QueueLimit]
+    QUEUE_LIMIT_CONCURRENCY: _ClassVar[QueueLimit]
+    QUEUE_LIMIT_TENANTS: _ClassVar[QueueLimit]
+
 class PausedBy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     PAUSED_BY_UNSPECIFIED: _ClassVar[PausedBy]
@@ -80,6 +87,10 @@ QUEUE_ORDER_PARTITION: QueueOrder
 ON_EXPIRY_UNSPECIFIED: OnExpiry
 ON_EXPIRY_DEAD: OnExpiry
 ON_EXPIRY_DROP: OnExpiry
+QUEUE_LIMIT_UNSPECIFIED: QueueLimit
+QUEUE_LIMIT_RATE: QueueLimit
+QUEUE_LIMIT_CONCURRENCY: QueueLimit
+QUEUE_LIMIT_TENANTS: QueueLimit
 PAUSED_BY_UNSPECIFIED: PausedBy
 PAUSED_BY_OPERATOR: PausedBy
 PAUSED_BY_BREAKER: PausedBy
@@ -405,7 +416,7 @@ class QueueBreaker(_message.Message):
     def __init__(self, is_off: bool = ..., failures_percent: _Optional[int] = ..., outcomes_min: _Optional[int] = ..., window_ms: _Optional[int] = ..., probe_after_ms: _Optional[int] = ...) -> None: ...
 
 class QueueSettings(_message.Message):
-    __slots__ = ("lease_ms", "lease_total_ms_max", "attempts_max", "backoff", "order", "in_flight_max", "worker_in_flight_max", "oldest_every", "look_ahead", "entries_max", "dead_max", "on_expiry", "breaker")
+    __slots__ = ("lease_ms", "lease_total_ms_max", "attempts_max", "backoff", "order", "in_flight_max", "worker_in_flight_max", "oldest_every", "look_ahead", "entries_max", "dead_max", "on_expiry", "breaker", "rate", "concurrency", "tenant_header", "tenant_rate", "tenant_concurrency")
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     LEASE_TOTAL_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +430,11 @@ class QueueSettings(_message.Message):
     DEAD_MAX_FIELD_NUMBER: _ClassVar[int]
     ON_EXPIRY_FIELD_NUMBER: _ClassVar[int]
     BREAKER_FIELD_NUMBER: _ClassVar[int]
+    RATE_FIELD_NUMBER: _ClassVar[int]
+    CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
+    TENANT_HEADER_FIELD_NUMBER: _ClassVar[int]
+    TENANT_RATE_FIELD_NUMBER: _ClassVar[int]
+    TENANT_CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
     lease_ms: int
     lease_total_ms_max: int
     attempts_max: int
@@ -432,10 +448,47 @@ class QueueSettings(_message.Message):
     dead_max: int
     on_expiry: OnExpiry
     breaker: QueueBreaker
-    def __init__(self, lease_ms: _Optional[int] = ..., lease_total_ms_max: _Optional[int] = ..., attempts_max: _Optional[int] = ..., backoff: _Optional[_Union[QueueBackoff, _Mapping]] = ..., order: _Optional[_Union[QueueOrder, str]] = ..., in_flight_max: _Optional[int] = ..., worker_in_flight_max: _Optional[int] = ..., oldest_every: _Optional[int] = ..., look_ahead: _Optional[int] = ..., entries_max: _Optional[int] = ..., dead_max: _Optional[int] = ..., on_expiry: _Optional[_Union[OnExpiry, str]] = ..., breaker: _Optional[_Union[QueueBreaker, _Mapping]] = ...) -> None: ...
+    rate: str
+    concurrency: int
+    tenant_header: str
+    tenant_rate: str
+    tenant_concurrency: int
+    def __init__(self, lease_ms: _Optional[int] = ..., lease_total_ms_max: _Optional[int] = ..., attempts_max: _Optional[int] = ..., backoff: _Optional[_Union[QueueBackoff, _Mapping]] = ..., order: _Optional[_Union[QueueOrder, str]] = ..., in_flight_max: _Optional[int] = ..., worker_in_flight_max: _Optional[int] = ..., oldest_every: _Optional[int] = ..., look_ahead: _Optional[int] = ..., entries_max: _Optional[int] = ..., dead_max: _Optional[int] = ..., on_expiry: _Optional[_Union[OnExpiry, str]] = ..., breaker: _Optional[_Union[QueueBreaker, _Mapping]] = ..., rate: _Optional[str] = ..., concurrency: _Optional[int] = ..., tenant_header: _Optional[str] = ..., tenant_rate: _Optional[str] = ..., tenant_concurrency: _Optional[int] = ...) -> None: ...
+
+class TenantLimits(_message.Message):
+    __slots__ = ("tenant", "rate", "concurrency")
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    RATE_FIELD_NUMBER: _ClassVar[int]
+    CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    rate: str
+    concurrency: int
+    def __init__(self, tenant: _Optional[str] = ..., rate: _Optional[str] = ..., concurrency: _Optional[int] = ...) -> None: ...
+
+class SetTenantLimitsRequest(_message.Message):
+    __slots__ = ("topic", "group", "partition", "tenant", "rate", "concurrency", "remove")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    RATE_FIELD_NUMBER: _ClassVar[int]
+    CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    group: str
+    partition: int
+    tenant: str
+    rate: str
+    concurrency: int
+    remove: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., tenant: _Optional[str] = ..., rate: _Optional[str] = ..., concurrency: _Optional[int] = ..., remove: bool = ...) -> None: ...
+
+class SetTenantLimitsResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class SetQueueRequest(_message.Message):
-    __slots__ = ("topic", "group", "settings", "from_end", "partition", "if_missing", "share_start_offset", "share_start_is_copied")
+    __slots__ = ("topic", "group", "settings", "from_end", "partition", "if_missing", "share_start_offset", "share_start_is_copied", "tenant_limits")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -444,6 +497,7 @@ class SetQueueRequest(_message.Message):
     IF_MISSING_FIELD_NUMBER: _ClassVar[int]
     SHARE_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     SHARE_START_IS_COPIED_FIELD_NUMBER: _ClassVar[int]
+    TENANT_LIMITS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     settings: QueueSettings
@@ -452,7 +506,8 @@ class SetQueueRequest(_message.Message):
     if_missing: bool
     share_start_offset: int
     share_start_is_copied: bool
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., from_end: bool = ..., partition: _Optional[int] = ..., if_missing: bool = ..., share_start_offset: _Optional[int] = ..., share_start_is_copied: bool = ...) -> None: ...
+    tenant_limits: _containers.RepeatedCompositeFieldContainer[TenantLimits]
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., from_end: bool = ..., partition: _Optional[int] = ..., if_missing: bool = ..., share_start_offset: _Optional[int] = ..., share_start_is_copied: bool = ..., tenant_limits: _Optional[_Iterable[_Union[TenantLimits, _Mapping]]] = ...) -> None: ...
 
 class SetQueueResponse(_message.Message):
     __slots__ = ("settings", "is_new")
@@ -563,20 +618,22 @@ class DescribeQueueRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class DescribeQueueResponse(_message.Message):
-    __slots__ = ("topic", "group", "settings", "partitions", "workers", "share_first_partitions")
+    __slots__ = ("topic", "group", "settings", "partitions", "workers", "share_first_partitions", "tenant_limits")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     SHARE_FIRST_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    TENANT_LIMITS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     settings: QueueSettings
     partitions: _containers.RepeatedCompositeFieldContainer[QueuePartition]
     workers: int
     share_first_partitions: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ..., workers: _Optional[int] = ..., share_first_partitions: _Optional[int] = ...) -> None: ...
+    tenant_limits: _containers.RepeatedCompositeFieldContainer[TenantLimits]
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ..., workers: _Optional[int] = ..., share_first_partitions: _Optional[int] = ..., tenant_limits: _Optional[_Iterable[_Union[TenantLimits, _Mapping]]] = ...) -> None: ...
 
 class QueuePause(_message.Message):
     __slots__ = ("by", "at_ms", "reason")
@@ -589,7 +646,7 @@ class QueuePause(_message.Message):
     def __init__(self, by: _Optional[_Union[PausedBy, str]] = ..., at_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class QueuePartition(_message.Message):
-    __slots__ = ("partition", "waiting", "ready", "blocked", "delayed", "resting", "leased", "dead", "unseen", "acked", "dropped", "trimmed", "workers", "connected_workers", "pinned_workers", "is_full", "pause", "oldest_offset", "oldest_age_ms", "done_ranges", "log_end")
+    __slots__ = ("partition", "waiting", "ready", "blocked", "delayed", "resting", "leased", "dead", "unseen", "acked", "dropped", "trimmed", "workers", "connected_workers", "pinned_workers", "is_full", "pause", "oldest_offset", "oldest_age_ms", "done_ranges", "log_end", "limit")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
@@ -611,6 +668,7 @@ class QueuePartition(_message.Message):
     OLDEST_AGE_MS_FIELD_NUMBER: _ClassVar[int]
     DONE_RANGES_FIELD_NUMBER: _ClassVar[int]
     LOG_END_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     waiting: int
     ready: int
@@ -632,7 +690,8 @@ class QueuePartition(_message.Message):
     oldest_age_ms: int
     done_ranges: int
     log_end: int
-    def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., connected_workers: _Optional[int] = ..., pinned_workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ...) -> None: ...
+    limit: QueueLimit
+    def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., connected_workers: _Optional[int] = ..., pinned_workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ..., limit: _Optional[_Union[QueueLimit, str]] = ...) -> None: ...
 
 class MessageStatus(_message.Message):
     __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending", "died_in")
@@ -750,34 +809,40 @@ class ResumeQueueResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RescheduleRequest(_message.Message):
-    __slots__ = ("topic", "group", "partition", "offset", "deliver_at_ms")
+    __slots__ = ("topic", "group", "partition", "offset", "deliver_at_ms", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     DELIVER_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     partition: int
     offset: int
     deliver_at_ms: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ...) -> None: ...
+    topic_id: str
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., topic_id: _Optional[str] = ...) -> None: ...
 
 class RescheduleResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class CancelRequest(_message.Message):
-    __slots__ = ("topic", "group", "partition", "offset")
+    __slots__ = ("topic", "group", "partition", "offset", "running", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     partition: int
     offset: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
+    running: bool
+    topic_id: str
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., running: bool = ..., topic_id: _Optional[str] = ...) -> None: ...
 
 class CancelResponse(_message.Message):
     __slots__ = ()

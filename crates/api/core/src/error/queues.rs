@@ -33,7 +33,7 @@ impl From<MoveError> for ApiError {
         let code = match error {
             MoveError::Leased => ErrorCode::MessageLeased,
             MoveError::Busy => ErrorCode::MessageBusy,
-            MoveError::Done | MoveError::Dead => ErrorCode::MessageSettled,
+            MoveError::Done | MoveError::Acked | MoveError::Cancelled | MoveError::Dead => ErrorCode::MessageSettled,
             MoveError::Ahead => ErrorCode::OffsetOutOfRange,
             MoveError::Full => ErrorCode::Overloaded,
         };

@@ -102,6 +102,7 @@ needs! {
             (None, true) => queue!(Read, Read, it),
             (None, false) => queue!(AlterConfigs, Describe, it),
         };
+    SetTenantLimitsRequest(it) about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Describe, it);
     DeleteQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     PurgeQueueRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     ListQueuesRequest(it) => match it.topic.as_str() {

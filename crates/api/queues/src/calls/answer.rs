@@ -109,9 +109,9 @@ impl Leader<'_> {
     pub(super) async fn wait(&self, &Wait { wait_ms, awaited }: &Wait) -> Result<WaitReply> {
         let wait = Duration::from_millis(wait_ms);
         let count = || {
-            self.queue.inspect(
-                |leases, queue, context| if leases.has_message(queue, context) { leases.ready_count() } else { 0 },
-            )
+            self.queue.inspect(|leases, queue, context| {
+                if leases.has_message(queue, context) { leases.available_count(queue, context) } else { 0 }
+            })
         };
         let next = async {
             if let Some(offset) = awaited {

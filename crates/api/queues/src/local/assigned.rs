@@ -124,7 +124,7 @@ impl LocalQueue {
 
     /// Creates the queue at a mark. Returns false if it exists, and so stays as it is.
     pub async fn create_with_mark(&self, config: QueueConfig, mark: Mark) -> Result<bool> {
-        let is_new = self.engine()?.create_at(&self.group, config, mark.offset).await?;
+        let is_new = self.engine()?.create_at(&self.group, config, Vec::new(), mark.offset).await?;
         if is_new && (mark.id, mark.messages_before) != (RecordId::MIN, None) {
             self.ask(Command::Mark { mark, rewinds: false }).await?;
         }

@@ -10,7 +10,7 @@ use highwater_api_core::{Result, locked};
 use highwater_broker::queues::{Activity, QueueError};
 use highwater_groups::queue::{
     self as engine, Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Moment, Nonce, QueueConfig,
-    QueueRecord, QueuesImage, Scan, Supply, Ticket, WorkerId,
+    QueueRecord, QueuesImage, Scan, Share, Supply, Ticket, WorkerId,
 };
 use highwater_routing::message::Message;
 use highwater_runtime::admission::BytePermit;
@@ -64,6 +64,7 @@ impl MemoryQueue {
             jumped_to,
             log_end: Offset::ZERO,
             memory: SUPPLY,
+            share: Share::WHOLE,
         };
         let memory = Self(Arc::new(Mutex::new(Memory {
             clock: clock.clone(),
@@ -169,6 +170,6 @@ impl Memory {
         let elapsed = self.clock.instant().duration_since(self.started).as_millis();
         let now = Moment::new(u64::try_from(elapsed).unwrap_or(0)).plus_ms(self.clock.lead_ms());
         let Times { now: wall, trusted, jumped_to } = self.clock.times();
-        Context { now, wall, trusted, jumped_to, log_end: self.end, memory: SUPPLY }
+        Context { now, wall, trusted, jumped_to, log_end: self.end, memory: SUPPLY, share: Share::WHOLE }
     }
 }

@@ -91,7 +91,7 @@ pub enum Request {
         topic: TopicName,
         partition: u32,
         group: GroupId,
-        config: QueueConfig,
+        config: Box<QueueConfig>,
     },
     /// Returns the state of a queue group on a partition.
     LookAtQueue {
@@ -273,7 +273,7 @@ impl Front {
                 Response::Group(handle.ask(command).await?)
             }
             Request::MakeQueue { topic, partition, group, config } => {
-                self.partition(&topic, partition)?.queues().create(&group, config, false).await?;
+                self.partition(&topic, partition)?.queues().create(&group, *config, false).await?;
                 Response::Done
             }
             Request::LookAtQueue { topic, partition, group } => {

@@ -91,9 +91,9 @@ fn about_queue(QueueName { topic, group, .. }: &QueueName, code: ErrorCode) -> O
         ErrorCode::UnknownGroup => Some(format!(
             "create it with 'highwater queue set {topic} --group {group}'; 'highwater queue list {topic}' lists all"
         )),
-        ErrorCode::MessageLeased => {
-            Some(format!("'highwater queue peek {topic} --group {group}' shows which worker has it, and for how long"))
-        }
+        ErrorCode::MessageLeased => Some(format!(
+            "'highwater queue peek {topic} --group {group}' shows which worker has it; 'queue cancel --running' ends its lease"
+        )),
         ErrorCode::MessageSettled => {
             Some(format!("'highwater message where {topic}' shows its state; 'highwater dlq' manages dead messages"))
         }

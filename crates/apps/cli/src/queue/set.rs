@@ -47,10 +47,16 @@ pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
     let queue = args.queue.resolve(admin).await?;
     let protocols = if queue.is_attached() { vec!["amqp", "sqs"] } else { vec![queue.group.as_str()] };
     let limits: Vec<_> = protocols.into_iter().flat_map(|protocol| limits_of(protocol, &settings)).collect();
+    let limits_tenants =
+        settings.tenant_rate.is_some_and(|rate| !rate.is_off()) || settings.tenant_concurrency > Some(0);
     let has_settings = settings != QueueSettings::default();
     let (settings, is_new) =
         admin.set_queue(queue.topic.as_str(), &queue.group, settings, start).await.about(&queue)?;
     limits.into_iter().for_each(remark);
+    if limits_tenants {
+        let described = admin.describe_queue(queue.topic.as_str(), &queue.group).await.about(&queue)?;
+        super::tenant::explain_partitions(&described);
+    }
     if let Some(keep) = args.keep_history {
         let kept = admin.set_queue_history(queue.topic.as_str(), &queue.group, keep).await.about(&queue);
         if kept.is_err() && (is_new || has_settings) {
@@ -168,7 +174,7 @@ mod tests {
         let set = Set::new(queue, true, QueueSettings::new().attempts_max(3));
         assert!(
             set.table(Page::PLAIN)
-                .starts_with("queue group billing of topic orders is created\n\nlease             -\n")
+                .starts_with("queue group billing of topic orders is created\n\nlease               -\n")
         );
         let json = serde_json::to_string(&set).unwrap();
         assert!(json.starts_with(r#"{"topic":"orders","group":"billing","is_new":true,"settings":{"lease_ms":null,"#));

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use highwater_client::{OnExpiry, QueueBackoff, QueueBreaker, QueueOrder, QueueSettings};
+use highwater_client::{OnExpiry, QueueBackoff, QueueBreaker, QueueOrder, QueueRate, QueueSettings, TenantHeader};
 use highwater_types::queue::settings::{self, Number};
 use highwater_types::queue_settings;
 use serde::{Serialize, Serializer};
@@ -201,6 +201,32 @@ impl Kind for QueueBreaker {
     }
 }
 
+impl Kind for QueueRate {
+    const VALUE_NAME: &'static str = "RATE";
+    const FORMS: &'static str = ": off, or such as 100/s, 5/10m or, with a burst, 1000/h:50";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(str::parse::<Self>)
+    }
+
+    fn json(self) -> Value {
+        self.to_string().into()
+    }
+}
+
+impl Kind for TenantHeader {
+    const VALUE_NAME: &'static str = "NAME";
+    const FORMS: &'static str = "; default is the header tenant of a record, and SQS's MessageGroupId";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(str::parse::<Self>)
+    }
+
+    fn json(self) -> Value {
+        self.to_string().into()
+    }
+}
+
 /// Returns the option of a setting. The default is only shown: without the option, a setting keeps its value.
 fn option<T: Kind>(name: &'static str, description: &str, default: Option<T>, number: Option<Number>) -> Arg {
     let default = default.map(T::text).unwrap_or_default();
@@ -320,9 +346,12 @@ mod tests {
         let settings = QueueSettings::new().lease(Duration::from_secs(30)).attempts_max(5).breaker(QueueBreaker::Off);
         let row = SettingsRow(settings);
         let table = row.table(Page::PLAIN);
-        assert!(table.starts_with("lease             30s\nmax-lease         -\nmax-attempts      5\n"), "{table}");
+        assert!(
+            table.starts_with("lease               30s\nmax-lease           -\nmax-attempts        5\n"),
+            "{table}"
+        );
         let json = serde_json::to_string(&row).unwrap();
         assert!(json.starts_with(r#"{"lease_ms":30000,"lease_total_ms_max":null,"attempts_max":5,"backoff":null"#));
-        assert!(json.ends_with(r#""on_expiry":null,"breaker":"off"}"#), "{json}");
+        assert!(json.contains(r#""on_expiry":null,"breaker":"off","rate":null,"#), "{json}");
     }
 }

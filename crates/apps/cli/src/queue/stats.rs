@@ -4,7 +4,7 @@
 
 use std::iter;
 
-use highwater_client::{Offset, PausedBy, QueueDescription, QueuePartition, QueuePause};
+use highwater_client::{Offset, PausedBy, QueueDescription, QueueLimit, QueuePartition, QueuePause};
 use highwater_notation::shown::printable;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -100,6 +100,23 @@ row! {
         oldest_age_ms: Option<u64> = partition.oldest_age.map(ms),
         done_ranges: u32 = partition.done_ranges,
         log_end: Option<u64> = partition.log_end.map(Offset::get),
+        limit: Option<&'static str> = partition.limit.map(limit_name),
+    }
+}
+
+const fn limit_name(limit: QueueLimit) -> &'static str {
+    match limit {
+        QueueLimit::Rate => "rate",
+        QueueLimit::Concurrency => "concurrency",
+        QueueLimit::Tenants => "tenants",
+        _ => "unknown",
+    }
+}
+
+fn limit_text(name: &str) -> String {
+    match name {
+        "tenants" => "each tenant with a waiting message is at its limit".to_owned(),
+        setting => format!("the {setting} is at its limit"),
     }
 }
 
@@ -128,6 +145,7 @@ impl Stats {
             let full = "the window is full: no new messages are read until some are done";
             let reasons =
                 row.pause.as_ref().map(PauseRow::text).into_iter().chain(row.is_full.then(|| full.to_owned()));
+            let reasons = reasons.chain(row.limit.map(limit_text));
             for reason in reasons.chain(row.lacks_workers.then(|| "no worker is connected".to_owned())) {
                 match warnings.iter_mut().find(|(known, _)| *known == reason) {
                     Some((_, partitions)) => partitions.push(row.partition.to_string()),
@@ -181,6 +199,7 @@ mod tests {
             oldest_age_ms: Some(65_000),
             done_ranges: 2,
             log_end: Some(60),
+            limit: None,
         }
     }
 
@@ -233,7 +252,8 @@ PARTITION";
         let row = concat!(
             r#""partitions":[{"partition":0,"waiting":6,"ready":1,"blocked":0,"delayed":5,"resting":0,"unseen":0,"#,
             r#""leased":2,"dead":3,"acked":40,"dropped":0,"trimmed":0,"workers":1,"connected_workers":1,"#,
-            r#""is_full":false,"pause":null,"oldest_offset":7,"oldest_age_ms":65000,"done_ranges":2,"log_end":60}]}"#
+            r#""is_full":false,"pause":null,"oldest_offset":7,"oldest_age_ms":65000,"done_ranges":2,"log_end":60,"#,
+            r#""limit":null}]}"#
         );
         assert!(json.ends_with(row), "{json}");
     }

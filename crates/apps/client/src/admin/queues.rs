@@ -14,6 +14,7 @@ mod pass;
 mod replay;
 mod settings;
 mod status;
+mod tenants;
 
 use highwater_proto::v1;
 use highwater_types::{Offset, PartitionId, Timestamp, TopicName};
@@ -22,7 +23,7 @@ use super::Admin;
 use crate::request::{RequestError, RetryPolicy, topic_name};
 use crate::wire::Required;
 
-pub use {dead::*, locate::*, model::*, names::*, pass::DeadPass, replay::*, settings::*, status::*};
+pub use {dead::*, locate::*, model::*, names::*, pass::DeadPass, replay::*, settings::*, status::*, tenants::*};
 
 /// The default number of messages to peek at.
 const PEEK_DEFAULT: u32 = 100;
@@ -55,9 +56,15 @@ impl Admin {
         start: QueueStart,
     ) -> Result<(QueueSettings, bool), RequestError> {
         let (topic, group) = queue_name(topic, group)?;
+        let uses_limits = settings.uses_limits();
         let (settings, from_end) = (Some(settings.into_wire()), start == QueueStart::End);
         let message = v1::SetQueueRequest { topic, group, settings, from_end, ..v1::SetQueueRequest::default() };
-        let part = |answer: v1::SetQueueResponse| (Required(answer.settings, "the settings"), answer.is_new);
+        let part = move |answer: v1::SetQueueResponse| match answer.settings {
+            Some(now) if uses_limits && now.rate.is_none() => {
+                (Required(None, "the limits, which this node is too old to apply"), answer.is_new)
+            }
+            now => (Required(now, "the settings"), answer.is_new),
+        };
         self.call(RetryPolicy::OnlyIfNotDone, message, part).await
     }
 
@@ -199,7 +206,7 @@ impl Admin {
     ) -> Result<(), RequestError> {
         let (topic, group) = queue_name(topic, group)?;
         let (partition, offset, deliver_at_ms) = (partition.get(), offset.to_wire(), at.into().as_ms());
-        let message = v1::RescheduleRequest { topic, group, partition, offset, deliver_at_ms };
+        let message = v1::RescheduleRequest { topic, group, partition, offset, deliver_at_ms, topic_id: String::new() };
         self.call(RetryPolicy::Idempotent, message, drop).await
     }
 
@@ -214,10 +221,36 @@ impl Admin {
         partition: PartitionId,
         offset: Offset,
     ) -> Result<(), RequestError> {
-        let (topic, group) = queue_name(topic, group)?;
-        let message = v1::CancelRequest { topic, group, partition: partition.get(), offset: offset.to_wire() };
+        let message = cancellation(topic, group, partition, offset)?;
         self.call(RetryPolicy::OnlyIfNotDone, message, drop).await
     }
+
+    /// Cancels a message, even if a worker has it. It is not retried. A worker of this client stops its
+    /// handler when it next extends the lease; workers of AMQP and SQS cannot be told.
+    ///
+    /// # Errors
+    /// Fails with [`MessageSettled`](crate::ErrorCode::MessageSettled) if the message is done or dead, for example
+    /// because its ack came first. Also fails if the message or queue group does not exist, or if the request fails.
+    pub async fn cancel_running(
+        &self,
+        topic: &str,
+        group: &str,
+        partition: PartitionId,
+        offset: Offset,
+    ) -> Result<(), RequestError> {
+        let message = v1::CancelRequest { running: true, ..cancellation(topic, group, partition, offset)? };
+        self.call(RetryPolicy::OnlyIfNotDone, message, drop).await
+    }
+}
+
+fn cancellation(
+    topic: &str,
+    group: &str,
+    partition: PartitionId,
+    offset: Offset,
+) -> Result<v1::CancelRequest, RequestError> {
+    let (topic, group) = queue_name(topic, group)?;
+    Ok(v1::CancelRequest { topic, group, partition: partition.get(), offset: offset.to_wire(), ..Default::default() })
 }
 
 /// Checks the topic name, and returns the names of the topic and of the queue group as the protocol needs them.

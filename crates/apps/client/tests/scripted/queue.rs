@@ -212,7 +212,7 @@ impl QueueService for Service {
     }
 
     async fn set_queue(&self, call: Call<v1::SetQueueRequest>) -> Answer<v1::SetQueueResponse> {
-        let settings = call.get_ref().settings;
+        let settings = call.get_ref().settings.clone();
         self.answer(&call, v1::SetQueueResponse { settings, is_new: true })
     }
 
@@ -241,6 +241,10 @@ impl QueueService for Service {
 
     async fn purge_queue(&self, call: Call<v1::PurgeQueueRequest>) -> Answer<v1::PurgeQueueResponse> {
         self.answer(&call, v1::PurgeQueueResponse::default())
+    }
+
+    async fn set_tenant_limits(&self, call: Call<v1::SetTenantLimitsRequest>) -> Answer<v1::SetTenantLimitsResponse> {
+        self.answer(&call, v1::SetTenantLimitsResponse {})
     }
 
     async fn resume_queue(&self, call: Call<v1::ResumeQueueRequest>) -> Answer<v1::ResumeQueueResponse> {

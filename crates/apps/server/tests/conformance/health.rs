@@ -69,7 +69,7 @@ fn a_limit_is_named_only_when_nothing_is_delivered_for_long() {
         (v1::QueueSettings { order, ..none() }, 305, "notice", "ordered behind others"),
     ] {
         simulate(1, async |cluster| {
-            let mut client = worker_with(cluster, settings).await;
+            let mut client = worker_with(cluster, settings.clone()).await;
             for _ in 0..2 {
                 let taken = client.next().await;
                 pass_seconds(seconds * 2 / 3).await;
@@ -96,7 +96,7 @@ fn failures_that_stop_a_queue_are_problems_while_it_has_workers() {
     ] {
         simulate(3, async |cluster| {
             let mut client = Scene::new(cluster, http::new).await.client("one");
-            cluster.set_queue(QUEUE, client.group(), settings).await.unwrap();
+            cluster.set_queue(QUEUE, client.group(), settings.clone()).await.unwrap();
             client.publish_all(&["a", "b"]).await;
             let taken = client.next().await;
             client.settle(&taken, false).await;

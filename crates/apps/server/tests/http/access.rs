@@ -33,6 +33,7 @@ fn body_of(operation: &str) -> Value {
         "seek_group" => json!({"topic": TOPIC, "to": "start"}),
         "set_history" => json!({"keep": "1d"}),
         "advance_clock" => json!({"by": "1s"}),
+        "reschedule_job" => json!({"at": "now"}),
         "replay" => json!({"from": "start"}),
         "set_webhook" => json!({"topic": TOPIC, "group": GROUP, "url": "none"}),
         _ => json!({}),
@@ -52,6 +53,7 @@ async fn every_operation_needs_a_permission_unless_it_is_for_everybody() {
             ("{partition}", "0"),
             ("{offset}", "0"),
             ("{name}", "n"),
+            ("{tenant}", "t"),
             ("{id}", "1-0"),
             ("{call}", "DescribeTopic"),
         ];

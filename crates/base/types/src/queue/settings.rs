@@ -54,7 +54,7 @@ macro_rules! queue_settings {
                 "Every Nth message delivered is the oldest, whatever its priority; 0 disables this",
                 Number::new("the interval of oldest messages", 10, 0..=0xFFFF_FFFF);
             look_ahead, look_ahead: u32, "look-ahead",
-                "Number of messages among which tenants take turns",
+                "Number of deliverable messages that are read ahead",
                 Number::new("the look-ahead", 10_000, 1..=$crate::queue::settings::ENTRIES_MAX);
             entries_max, entries_max: u32, "window",
                 "Maximum number of messages per partition that are tracked and not done",
@@ -66,6 +66,18 @@ macro_rules! queue_settings {
                 "What happens to a message whose time to live has expired";
             breaker, breaker: QueueBreaker, "breaker",
                 "When the group pauses automatically";
+            rate, rate: QueueRate, "rate",
+                "Maximum rate of deliveries, divided among the partitions";
+            concurrency, concurrency: u32, "concurrency",
+                "Maximum number of leased messages, divided among the partitions; 0 is no limit",
+                Number::new("the concurrency", 0, 0..=$crate::queue::settings::ENTRIES_MAX);
+            tenant_header, tenant_header: TenantHeader, "tenant-header",
+                "The header or attribute that holds the tenant of a message";
+            tenant_rate, tenant_rate: QueueRate, "tenant-rate",
+                "Maximum rate of deliveries for each tenant, per partition";
+            tenant_concurrency, tenant_concurrency: u32, "tenant-concurrency",
+                "Maximum number of leased messages of each tenant, per partition; 0 is no limit",
+                Number::new("the concurrency of a tenant", 0, 0..=$crate::queue::settings::ENTRIES_MAX);
         }
     };
 }

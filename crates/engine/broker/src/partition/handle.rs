@@ -27,7 +27,6 @@ use super::records::RecordsError;
 use super::seals::Seals;
 use super::state::SharedProducers;
 use super::ticket::{self, Acks, AppendTicket};
-use super::topic_readers::TopicReaders;
 use super::view::View;
 use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
@@ -61,7 +60,6 @@ pub struct PartitionParts {
     pub(super) seals: Seals,
     /// True while queue groups keep records that are older than the retention.
     pub(super) is_held_back: AtomicBool,
-    pub(super) readers: TopicReaders,
     /// True if a consumer group may have had a committed offset when records were last about to be freed.
     pub(super) has_consumers: AtomicBool,
     /// True if a request has looked the partition up since this was last cleared.

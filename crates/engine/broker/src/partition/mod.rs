@@ -185,6 +185,7 @@ impl Partition {
             leadership: replica.leadership(),
             cold: cold_reads,
             memory: spec.memory,
+            readers: spec.readers,
             warm: warm::Warm::new(clock.clone()),
             stop: CancellationToken::new(),
         };
@@ -210,7 +211,6 @@ impl Partition {
             carry: compaction::carry::SharedCarry::default(),
             recount: SharedRecount::default(),
             is_held_back: AtomicBool::new(false),
-            readers: spec.readers,
             has_consumers: AtomicBool::new(false),
             is_used: AtomicBool::new(true),
             led_terms: OnceLock::new(),

@@ -150,6 +150,7 @@ pub(crate) struct Reader {
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) cold: ColdReads,
     pub(crate) memory: Account,
+    pub(super) readers: super::TopicReaders,
     pub(super) warm: super::warm::Warm,
     pub(super) stop: CancellationToken,
 }

@@ -28,10 +28,12 @@ impl PartitionHandle {
         }
         for (index, (group, queue)) in (1..).map(LogIndex::new).zip(self.queues.image().queues()) {
             let changes = [
-                Change::Configured { config: *queue.config(), start: committed },
+                Change::Configured { config: Box::new(*queue.config()), start: committed },
                 Change::Paused { pause: queue.pause().cloned() },
             ];
-            queues.replay_entry(index, &changes.map(|change| QueueRecord { group: group.clone(), change }));
+            let changes = changes.into_iter().chain(queue.copy_of_tenant_limits());
+            let records: Vec<_> = changes.map(|change| QueueRecord { group: group.clone(), change }).collect();
+            queues.replay_entry(index, &records);
         }
         let queues = queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
         let gaps = self.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect();
@@ -86,7 +88,7 @@ pub(super) fn endings(queues: &QueuesImage, lost: OffsetRange) -> impl Iterator<
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::{DeathCause, GroupId, QueueConfig};
+    use highwater_groups::queue::{DeathCause, GroupId};
     use highwater_types::Timestamp;
 
     use super::*;
@@ -96,7 +98,7 @@ mod tests {
         let (group, mut stored) = (GroupId::new("mail").unwrap(), QueuesImage::default());
         let [uploaded, lost, retained, end] = [1, 5, 6, 100].map(|value| Offset::new(value).unwrap());
         let mut replay = |change| stored.replay(&QueueRecord { group: group.clone(), change });
-        replay(Change::Configured { config: QueueConfig::default(), start: Offset::ZERO });
+        replay(Change::Configured { config: Box::default(), start: Offset::ZERO });
         for offset in [uploaded, lost, retained] {
             replay(Change::Died {
                 offset,

@@ -393,7 +393,7 @@ impl GroupState for PartitionState {
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::{GroupId, QueueConfig, QueueRecord};
+    use highwater_groups::queue::{GroupId, QueueRecord};
     use highwater_types::{EntryId, LogIndex, Term};
 
     use super::*;
@@ -413,7 +413,7 @@ mod tests {
         let mut with_queues = state();
         let group = GroupId::new("mail").unwrap();
         let start = Offset::new(3).unwrap();
-        let change = Change::Configured { config: QueueConfig::default(), start };
+        let change = Change::Configured { config: Box::default(), start };
         let payload = record::encode(&[QueueRecord { group: group.clone(), change }]);
         with_queues.apply(&delta(7, payload)).unwrap();
         let bytes = with_queues.encode();

@@ -1,10 +1,11 @@
 //! What a partition has to know about its readers and cannot find in its own log: whether a declared queue owns its topic,
-//! and how far consumer groups have read it.
+//! among how many partitions a queue's limits are divided, and how far consumer groups have read it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use highwater_groups::deletion::{Cause, Reader, waits_for};
+use highwater_groups::queue::Share;
 use highwater_metadata::MetadataImage;
 use highwater_types::{FeatureLevel, Offset, OffsetRange, TopicPartition};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -69,20 +70,32 @@ impl TopicReaders {
     }
 }
 
+impl super::Reader {
+    /// Returns the place of this partition among those of its topic.
+    pub(crate) fn share(&self) -> Share {
+        let at = partition_of(self.log.key());
+        let partitions = self.readers.images.borrow().topic_by_id(at.topic).map_or(1, |topic| topic.partition_count());
+        Share { partition: at.partition.get(), partitions }
+    }
+}
+
 impl PartitionHandle {
     /// Returns the queue group of the declared queue for which the topic was created.
     pub(crate) fn owning_group(&self) -> Option<&'static str> {
-        self.readers.images.borrow().owning_group(partition_of(self.reader.log.key()).topic)
+        self.reader.readers.images.borrow().owning_group(partition_of(self.reader.log.key()).topic)
     }
 
     /// Returns the first offset that has to stay for a consumer group: [`Offset::MAX`] if there is none, and zero if that is
     /// unknown. It includes every commit that was confirmed before the call. This may cost a request to each node, so call it
     /// only when there is something to delete.
     pub async fn held_for_consumers(&self, cause: Cause) -> Offset {
-        if !waits_for(cause, Reader::ConsumerGroup) || !self.readers.can_ask() || is_planted(Bug::CommitHoldsNothing) {
+        if !waits_for(cause, Reader::ConsumerGroup)
+            || !self.reader.readers.can_ask()
+            || is_planted(Bug::CommitHoldsNothing)
+        {
             return Offset::MAX;
         }
-        let answer = self.readers.ask(partition_of(self.reader.log.key())).await;
+        let answer = self.reader.readers.ask(partition_of(self.reader.log.key())).await;
         self.has_consumers.store(!matches!(answer, Ok(None)), Ordering::Relaxed);
         let Ok(slowest) = answer else { return Offset::ZERO };
         let Some(SlowestConsumer { offset, .. }) = slowest else { return Offset::MAX };
@@ -101,6 +114,6 @@ impl PartitionHandle {
         if !self.has_consumers() {
             return None;
         }
-        self.readers.ask(partition_of(self.reader.log.key())).await.ok()?
+        self.reader.readers.ask(partition_of(self.reader.log.key())).await.ok()?
     }
 }

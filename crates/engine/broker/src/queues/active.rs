@@ -9,6 +9,7 @@ use highwater_groups::queue::{
     Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, QueueRecord, Reply, Supply,
     WorkerId,
 };
+use highwater_types::queue::TenantHeader;
 use highwater_types::{FeatureLevel, Offset, OffsetRange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -26,6 +27,8 @@ const SCAN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The pause after the priority index has reached the end of the log, so that it is not extended for every batch.
 const INDEX_PAUSE: Duration = Duration::from_millis(100);
+/// The same for a queue with tenants, where a new message is often the next to be delivered.
+const INDEX_PAUSE_FOR_TENANTS: Duration = Duration::from_millis(5);
 /// The time after which a message wakes the next worker, because the woken one may be busy or frozen.
 const WAKE_PAUSE: Duration = Duration::from_millis(2);
 /// The interval at which a queue group without memory looks whether other partitions have freed some.
@@ -55,6 +58,9 @@ pub(super) struct ActiveGroup {
     indexes_after: Option<Instant>,
     /// The end of the log when the last read for the index began.
     indexing_to: Offset,
+    /// The tenant headers with which the last scan and the last read for the index began.
+    scanning_with: TenantHeader,
+    indexing_with: TenantHeader,
     /// The number of messages lost to retention that the node's log has reported.
     pub(super) trimmed_reported: u64,
     memory: QueueCharge,
@@ -91,6 +97,8 @@ impl ActiveGroup {
             is_indexing: false,
             indexes_after: None,
             indexing_to: Offset::ZERO,
+            scanning_with: TenantHeader::DEFAULT,
+            indexing_with: TenantHeader::DEFAULT,
             trimmed_reported: queue.counts().2,
             memory,
             awaits_memory_until: None,
@@ -163,9 +171,10 @@ impl ActiveGroup {
             return None;
         }
         let in_order = self.leases.next_scan(queue, context).map(|range| (Purpose::InOrder, range));
-        let ahead = || self.leases.next_scan_ahead(queue, context).map(|(level, range)| (Purpose::Ahead(level), range));
+        let ahead = || self.leases.next_scan_ahead(queue, context).map(|(ahead, range)| (Purpose::Ahead(ahead), range));
         let wanted = in_order.or_else(ahead);
         self.scanning = wanted.map(|(_, range)| usize::try_from(range.len()).unwrap_or_default());
+        self.scanning_with = queue.config().tenant_header;
         wanted
     }
 
@@ -183,6 +192,7 @@ impl ActiveGroup {
         }
         let wanted = self.leases.next_to_index(queue, context);
         (self.is_indexing, self.indexing_to) = (wanted.is_some(), context.log_end);
+        self.indexing_with = queue.config().tenant_header;
         wanted.map(|range| (Purpose::Index, range))
     }
 
@@ -204,22 +214,28 @@ impl ActiveGroup {
         now: Instant,
         batch: &mut Batch<QueueGroups>,
     ) {
-        if purpose == Purpose::Index {
+        let read_with = if purpose == Purpose::Index {
             self.is_indexing = false;
+            self.indexing_with
         } else {
             self.scanning = None;
-        }
+            self.scanning_with
+        };
         self.is_read_overdue = false;
+        if read_with != queue.config().tenant_header {
+            return;
+        }
         match (scanned, purpose) {
-            (Scanned::Read(scan), Purpose::Ahead(level)) => self.leases.offer_ahead(queue, level, &scan, context),
+            (Scanned::Read(scan), Purpose::Ahead(ahead)) => self.leases.offer_ahead(queue, ahead, &scan, context),
             (Scanned::Read(scan), _) => {
                 let decision = self.leases.offer(queue, &scan, context);
                 self.take_in(decision, batch);
             }
-            (Scanned::Indexed(Indexed { index, foreign }, bytes), _) => {
-                self.leases.offer_index(&index, bytes);
+            (Scanned::Indexed(Indexed { index, tenants, foreign }, bytes), _) => {
+                self.leases.offer_index(queue, &index, &tenants, bytes);
                 self.leases.offer_foreign(queue, &foreign, context);
-                self.indexes_after = (index.end() >= self.indexing_to).then(|| now + INDEX_PAUSE);
+                let pause = if self.leases.has_tenants() { INDEX_PAUSE_FOR_TENANTS } else { INDEX_PAUSE };
+                self.indexes_after = (index.end() >= self.indexing_to).then(|| now + pause);
             }
             (Scanned::Trimmed(start, cause), _) => {
                 self.decide(queue, Command::Trim { start, cause }, None, context, batch)
@@ -279,13 +295,14 @@ impl ActiveGroup {
         self.workers.push_back(WaitingWorker { worker, wake });
     }
 
-    /// Wakes as many workers as messages are ready, the longest waiting first.
+    /// Wakes as many workers as messages are available, the longest waiting first.
     pub(super) fn wake(&mut self, queue: &Queue, context: &Context, now: Instant) {
         self.wakes_again = None;
-        let mut ready = self.leases.ready_count();
-        if ready == 0 || self.workers.is_empty() {
+        let available = if self.workers.is_empty() { 0 } else { self.leases.available_count(queue, context) };
+        if available == 0 {
             return;
         }
+        let mut ready = available;
         let mut passed_over = VecDeque::new();
         while let Some(waiting) = self.workers.pop_front() {
             if waiting.wake.is_closed() {
@@ -293,7 +310,7 @@ impl ActiveGroup {
             }
             if ready > 0 && self.leases.has_message_for(queue, &waiting.worker, context) {
                 ready -= 1;
-                let _gone = waiting.wake.send(self.leases.ready_count());
+                let _gone = waiting.wake.send(available);
                 self.wakes_again = (ready == 0 && !self.workers.is_empty()).then(|| now + WAKE_PAUSE);
             } else {
                 passed_over.push_back(waiting);

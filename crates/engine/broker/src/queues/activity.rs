@@ -174,6 +174,11 @@ impl Activity {
         self.groups.lock().get(group)?.load
     }
 
+    /// Returns whether a limit on rate or concurrency holds back the deliverable messages of a queue group.
+    pub fn is_limited(&self, group: &GroupId) -> bool {
+        self.groups.lock().get(group).is_some_and(|group| group.load.is_some() && group.watch.is_limited)
+    }
+
     pub(super) fn set_load(&self, group: &GroupId, load: Load, has_message: bool) {
         let mut groups = self.groups.lock();
         match groups.get_mut(group) {

@@ -1,6 +1,8 @@
 //! Decides whether a partition has room for another queue group.
 
-use highwater_groups::queue::{GroupId, QueueConfig, QueueRecord, Supply};
+use std::collections::BTreeMap;
+
+use highwater_groups::queue::{Change, GroupId, QueueConfig, QueueRecord, Supply, TenantChange, tenant_limits};
 use highwater_types::Offset;
 
 use super::decider::{QueueGroups, State};
@@ -13,19 +15,20 @@ const GROUPS_MAX: usize = 320;
 const GROUPS_SHARE: usize = 256;
 
 impl QueueGroups {
-    /// Returns the record that creates a queue group; `None` if the group exists, which then stays unchanged.
+    /// Returns the records that create a queue group; `None` if the group exists, which then stays unchanged.
     pub(super) fn create(
         &self,
         state: &State,
-        group: GroupId,
+        group: &GroupId,
         config: QueueConfig,
+        tenants: Vec<TenantChange>,
         start: Offset,
-    ) -> Result<Option<QueueRecord>, QueueError> {
+    ) -> Result<Option<Vec<QueueRecord>>, QueueError> {
         let image = self.image.lock();
-        if image.queue(&group).is_some() {
+        if image.queue(group).is_some() {
             return Ok(None);
         }
-        let coming = state.creating.iter().filter(|(name, _)| **name != group && image.queue(name).is_none());
+        let coming = state.creating.iter().filter(|(name, _)| *name != group && image.queue(name).is_none());
         let existing = image.queues().map(|(_, queue)| queue.config().creator);
         let creators: Vec<Option<u64>> = existing.chain(coming.map(|(_, creator)| *creator)).collect();
         let own = creators.iter().filter(|creator| **creator == config.creator).count();
@@ -39,7 +42,13 @@ impl QueueGroups {
         if !creators.is_empty() && self.reader.memory.supply(config.creator) == Supply::Exhausted {
             return Err(QueueError::NoQueueMemory);
         }
-        let record = QueueRecord::create(group, config, start);
-        record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })
+        let refusal = |reason: String| QueueError::Config { reason };
+        let created = QueueRecord::create(group.clone(), config, start).map_err(|error| refusal(error.to_string()))?;
+        let mut records = vec![created];
+        if !tenants.is_empty() {
+            tenant_limits::check(&BTreeMap::new(), &tenants).map_err(|error| refusal(error.to_string()))?;
+            records.push(QueueRecord { group: group.clone(), change: Change::TenantsLimited { changes: tenants } });
+        }
+        Ok(Some(records))
     }
 }

@@ -12,8 +12,8 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, Queue, QueueConfig, QueueRecord, QueuesImage, Supply,
-    WorkerId,
+    Answer, Change, Command, Context, GroupId, LeaseTable, Moment, Queue, QueueConfig, QueueRecord, QueuesImage,
+    Supply, TenantChange, WorkerId,
 };
 use highwater_types::Offset;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -26,7 +26,7 @@ use super::handover::HandoverRequest;
 use super::headers::ScannedGroup;
 use super::retained::{scan_holes, scan_retained};
 use super::scan::{Purpose, Scanned, scan};
-use crate::clock::{Clock, Times};
+use crate::clock::Clock;
 use crate::decisions::{Batch, Decider, DecisionTask, Limits, Refusable, Refusal, ReplySender, SharedImage, TaskClock};
 use crate::partition::{Reader, Space, Writes};
 use crate::planted::{self, Site};
@@ -54,6 +54,7 @@ pub(crate) enum Request {
     Create {
         group: GroupId,
         config: Box<QueueConfig>,
+        tenants: Vec<TenantChange>,
         start: QueueStart,
         reply: ReplySender<bool, QueueError>,
     },
@@ -137,8 +138,8 @@ pub(crate) struct QueueGroups {
     pub(super) reader: Reader,
     space: Space,
     pub(super) image: SharedQueues,
-    time: TaskClock,
-    committed: watch::Receiver<Offset>,
+    pub(super) time: TaskClock,
+    pub(super) committed: watch::Receiver<Offset>,
     activity: Activity,
 }
 
@@ -152,6 +153,7 @@ pub(crate) struct State {
     pub(super) amendments: Option<Box<Amendments>>,
     /// The end of the log when the term began.
     first_log_end: Offset,
+    began: Moment,
     /// True if the queues followed those of another cluster at the last look.
     was_following: bool,
     /// The recipient of the news that the leases are recorded, until they are proposed.
@@ -182,10 +184,7 @@ impl Decider for QueueGroups {
         self.activity.begin_term(self.reader.last_stable());
         // Any request reserves disk space for decisions, which an idle partition should not hold.
         let is_behind = self.image.lock().behind(self.reader.log_start()).next().is_some();
-        (
-            State { first_log_end: self.reader.last_stable(), ..State::default() },
-            is_behind.then_some(Request::Trimmed).into_iter().collect(),
-        )
+        (self.new_state(), is_behind.then_some(Request::Trimmed).into_iter().collect())
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
@@ -195,17 +194,17 @@ impl Decider for QueueGroups {
         }
         match request {
             Request::Group(group, request) => self.decide_for(state, batch, group, request),
-            Request::Create { group, config, start, reply } => {
+            Request::Create { group, config, tenants, start, reply } => {
                 let config = *config;
                 let high_watermark = *self.committed.borrow();
                 let start = match start {
                     QueueStart::At(offset) => offset.max(self.reader.log_start()),
                     QueueStart::End => self.reader.start_at_end(high_watermark),
                 };
-                match self.create(state, group, config, start) {
-                    Ok(Some(record)) => {
-                        state.creating.insert(record.group.clone(), config.creator);
-                        batch.add(vec![record]);
+                match self.create(state, &group, config, tenants, start) {
+                    Ok(Some(records)) => {
+                        state.creating.insert(group, config.creator);
+                        batch.add(records);
                         batch.on_commit.created.push(reply);
                     }
                     Ok(None) => drop(reply.send(Ok(false))),
@@ -334,9 +333,8 @@ impl Decider for QueueGroups {
             group.wake(queue, &context, now);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
-                let (QueueConfig { ttl_ms, ttl_from, .. }, log_start) = (*queue.config(), self.reader.log_start());
-                let (topic, reads_uncommitted) = (Arc::clone(&self.topic), queue.config().reads_uncommitted());
-                let name = ScannedGroup { topic, group: name.clone(), ttl_ms, ttl_from, reads_uncommitted };
+                let log_start = self.reader.log_start();
+                let name = ScannedGroup::new(Arc::clone(&self.topic), name.clone(), queue.config());
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 let in_holes = scan_holes(queue, &name, wanted, log_start);
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained, in_holes)));
@@ -377,6 +375,10 @@ impl QueueTask {
 }
 
 impl QueueGroups {
+    fn new_state(&self) -> State {
+        State { first_log_end: self.reader.last_stable(), began: self.time.moment_with_lead(), ..State::default() }
+    }
+
     /// Decides a request about one queue group.
     pub(super) fn decide_for(&self, state: &mut State, batch: &mut Batch<Self>, name: GroupId, request: GroupRequest) {
         let (context, now, image) = (self.context(), self.time.clock.instant(), self.image.lock());
@@ -426,10 +428,13 @@ impl QueueGroups {
         queue: &Queue,
         context: &Context,
     ) -> &'a mut ActiveGroup {
-        let first_log_end = state.first_log_end;
+        let State { first_log_end, began, .. } = *state;
         state.groups.entry(name).or_insert_with_key(|name| {
             let mut leases = LeaseTable::new(name.clone(), self.nonce(), queue, context);
             leases.lead_from(first_log_end);
+            if first_log_end > Offset::ZERO {
+                leases.lead_since(began, queue, context);
+            }
             ActiveGroup::new(name.clone(), leases, queue, self.reader.memory.for_queue(queue.config().creator))
         })
     }
@@ -460,36 +465,8 @@ impl QueueGroups {
     fn is_following(&self, state: &mut State) -> bool {
         let is_following = self.image.lock().source_end().is_some();
         if is_following || state.was_following {
-            *state =
-                State { first_log_end: self.reader.last_stable(), was_following: is_following, ..State::default() };
+            *state = State { was_following: is_following, ..self.new_state() };
         }
         is_following
-    }
-
-    pub(super) fn context(&self) -> Context {
-        let Times { now: wall, trusted, jumped_to } = self.time.clock.times();
-        Context {
-            now: self.time.moment_with_lead(),
-            wall,
-            trusted,
-            jumped_to,
-            log_end: self.reader.last_stable(),
-            memory: Supply::Enough,
-        }
-    }
-
-    /// Returns the context of one queue, which has its own supply, and whose log may end beyond the last stable offset.
-    fn seen_by(&self, queue: &Queue, mut context: Context) -> Context {
-        context.memory = self.reader.memory.supply(queue.config().creator);
-        if queue.config().reads_uncommitted() {
-            context.log_end = *self.committed.borrow();
-        }
-        context
-    }
-
-    pub(super) fn nonce(&self) -> Nonce {
-        // Combines both halves, because each has fixed bits that mark the kind of id.
-        let (high, low) = self.time.clock.unique_id().as_u64_pair();
-        Nonce::new(high ^ low)
     }
 }

@@ -2,7 +2,7 @@
 
 use highwater_groups::queue::{
     Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
-    QueuesImage, Terms, WorkerId,
+    QueuesImage, TenantChange, Terms, WorkerId,
 };
 use highwater_groups::transaction::{QueueAck, Transaction};
 use highwater_metadata::QueueRetention;
@@ -113,17 +113,41 @@ impl QueueHandle {
     /// # Errors
     /// [`QueueError`].
     pub async fn create(&self, group: &GroupId, config: QueueConfig, from_end: bool) -> Result<bool, QueueError> {
-        self.create_from(group, config, if from_end { QueueStart::End } else { QueueStart::At(Offset::ZERO) }).await
+        self.create_with_tenants(group, config, Vec::new(), from_end).await
+    }
+
+    /// Does the same for a queue group in which single tenants have limits from the start.
+    pub async fn create_with_tenants(
+        &self,
+        group: &GroupId,
+        config: QueueConfig,
+        tenants: Vec<TenantChange>,
+        from_end: bool,
+    ) -> Result<bool, QueueError> {
+        let start = if from_end { QueueStart::End } else { QueueStart::At(Offset::ZERO) };
+        self.create_from(group, config, tenants, start).await
     }
 
     /// Does the same for a queue group that begins at an offset.
-    pub async fn create_at(&self, group: &GroupId, config: QueueConfig, start: Offset) -> Result<bool, QueueError> {
-        self.create_from(group, config, QueueStart::At(start)).await
+    pub async fn create_at(
+        &self,
+        group: &GroupId,
+        config: QueueConfig,
+        tenants: Vec<TenantChange>,
+        start: Offset,
+    ) -> Result<bool, QueueError> {
+        self.create_from(group, config, tenants, QueueStart::At(start)).await
     }
 
-    async fn create_from(&self, group: &GroupId, config: QueueConfig, start: QueueStart) -> Result<bool, QueueError> {
+    async fn create_from(
+        &self,
+        group: &GroupId,
+        config: QueueConfig,
+        tenants: Vec<TenantChange>,
+        start: QueueStart,
+    ) -> Result<bool, QueueError> {
         let (reply, made) = oneshot::channel();
-        let request = Request::Create { group: group.clone(), config: Box::new(config), start, reply };
+        let request = Request::Create { group: group.clone(), config: Box::new(config), tenants, start, reply };
         self.requests.send(request).await.map_err(|_| QueueError::Stopped)?;
         made.await.unwrap_or(Err(QueueError::OutcomeUnknown))
     }

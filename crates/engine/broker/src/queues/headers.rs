@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use highwater_groups::queue::{FROM_SOURCE, GroupId, KeyHash, Message, Priority, Tenant};
+use highwater_groups::queue::{FROM_SOURCE, GroupId, KeyHash, Message, Priority, QueueConfig, Tenant};
 use highwater_notation::text::{ms, parse_duration, parse_time};
 use highwater_types::batch::Record;
+use highwater_types::queue::TenantHeader;
 use highwater_types::queue::headers::{
     DELAY, DELIVER_AT, GROUP_TTL, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL,
 };
@@ -15,7 +16,7 @@ use highwater_types::{Offset, Timestamp, TopicName};
 
 /// Extracts what a queue needs to know about a record.
 pub fn message_of(record: &Record) -> Message {
-    let key = record.key.as_deref().map(|key| KeyHash::new(hash(key)));
+    let key = record.key.as_deref().map(KeyHash::of);
     let mut message =
         Message { key, timestamp: record.timestamp, priority: priority_of(record), ..Message::plain(record.offset) };
     for header in &record.headers {
@@ -26,7 +27,7 @@ pub fn message_of(record: &Record) -> Message {
             DELIVER_AT => message.deliver_at = date_of(text).or(message.deliver_at),
             DELAY => message.deliver_at = span_ms(text).map(later).or(message.deliver_at),
             TTL => message.expires_at = span_ms(text).map(later).or(message.expires_at),
-            TENANT => message.tenant = Tenant::new(hash(value)),
+            TENANT => message.tenant = Tenant::named(value),
             FROM_SOURCE => message.is_from_source = true,
             _ => {}
         }
@@ -40,6 +41,12 @@ pub(super) fn priority_of(record: &Record) -> Priority {
     last(PRIORITY_LEVEL).map(Priority::of_level).or_else(|| last(PRIORITY).map(Priority::new)).unwrap_or_default()
 }
 
+/// Returns the tenant of a record: that of its last header with the name.
+pub(super) fn tenant_of(record: &Record, name: &TenantHeader) -> Tenant {
+    let named = record.headers.iter().filter(|header| name.matches(header.name.as_str()));
+    named.filter_map(|header| header.value.as_deref()).next_back().map_or(Tenant::NONE, Tenant::named)
+}
+
 /// What a scan needs to know about its queue group.
 #[derive(Clone, Debug)]
 pub(super) struct ScannedGroup {
@@ -49,12 +56,21 @@ pub(super) struct ScannedGroup {
     pub(super) ttl_ms: Option<u64>,
     pub(super) ttl_from: Offset,
     pub(super) reads_uncommitted: bool,
+    pub(super) tenant_header: TenantHeader,
 }
 
 impl ScannedGroup {
+    pub(super) fn new(topic: Arc<str>, group: GroupId, config: &QueueConfig) -> Self {
+        let QueueConfig { ttl_ms, ttl_from, tenant_header, .. } = *config;
+        Self { topic, group, ttl_ms, ttl_from, reads_uncommitted: config.reads_uncommitted(), tenant_header }
+    }
+
     /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
     pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
         let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
+        if !self.tenant_header.is_default() {
+            message.tenant = tenant_of(record, &self.tenant_header);
+        }
         let due = message.deliver_at.unwrap_or(record.timestamp);
         let ttl_ms = self.ttl_ms.filter(|_| record.offset >= self.ttl_from);
         let own_ttl_ms = texts(record, GROUP_TTL)
@@ -121,14 +137,6 @@ fn date_of(text: &str) -> Option<Timestamp> {
     text.parse().ok().map(Timestamp::from_ms).or_else(|| parse_time(text))
 }
 
-/// Returns the 64-bit FNV-1a hash, which is the same on every node and in every version. No new leader relies on that,
-/// but it lets people compare two nodes.
-fn hash(bytes: &[u8]) -> u64 {
-    const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-    const PRIME: u64 = 0x0000_0100_0000_01b3;
-    bytes.iter().fold(BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -175,7 +183,7 @@ mod tests {
         assert_eq!(read(&[("ttl", "1s")]).expires_at, at(2_000));
         assert_eq!(read(&[("priority", "9")]).priority, Priority::MAX);
         assert_ne!(read(&[("tenant", "a")]).tenant, read(&[("tenant", "b")]).tenant);
-        assert_eq!(read(&[]).key, Some(KeyHash::new(hash(b"k"))));
+        assert_eq!(read(&[]).key, Some(KeyHash::of(b"k")));
     }
 
     #[test]

@@ -1,26 +1,27 @@
-//! Indexes a part of the log for a queue group with a backlog: its priorities, and the records for other queue groups.
+//! Indexes a part of the log for a queue group with a backlog: its priorities, its tenants, and the records for other queue groups.
 
 use bytes::Bytes;
-use highwater_groups::queue::{Priority, PriorityIndex, Scan};
+use highwater_groups::queue::{Priority, PriorityIndex, Scan, Tenant, TenantRuns};
 use highwater_types::batch::{BatchError, BatchHeader, Compression, each_record};
-use highwater_types::queue::headers::{PRIORITY, QUEUE};
+use highwater_types::queue::headers::{PRIORITY, QUEUE, TENANT};
 use highwater_types::{Offset, OffsetRange};
 use memchr::memmem::Finder;
 
-use super::headers::{ScannedGroup, is_for, priority_of};
+use super::headers::{ScannedGroup, is_for, priority_of, tenant_of};
 use crate::partition::Decompressed;
 
 /// What indexing has found in a part of the log.
 #[derive(Default)]
 pub(crate) struct Indexed {
     pub(super) index: PriorityIndex,
+    pub(super) tenants: TenantRuns,
     /// The records that are addressed to other queue groups, in order.
     pub(super) foreign: Vec<OffsetRange>,
 }
 
 impl Indexed {
     pub(super) fn of_scan(scan: &Scan) -> Self {
-        Self { index: PriorityIndex::of_scan(scan), foreign: Vec::new() }
+        Self { index: PriorityIndex::of_scan(scan), tenants: TenantRuns::of_scan(scan), foreign: Vec::new() }
     }
 
     fn add_foreign(&mut self, offset: Offset) {
@@ -35,7 +36,7 @@ impl Indexed {
 /// Indexes the batches that cover a range. With compressed batches, the index may end earlier.
 pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedGroup) -> Result<Indexed, BatchError> {
     let mut found = Indexed::default();
-    let header_names = [Finder::new(PRIORITY), Finder::new(QUEUE)];
+    let header_names = [Finder::new(PRIORITY), Finder::new(QUEUE), Finder::new(TENANT)];
     let mut decompressed = Decompressed::default();
     for bytes in batches {
         let head = BatchHeader::read(&bytes)?;
@@ -43,10 +44,12 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedG
             range.end = head.base_offset;
             break;
         }
-        // Most batches have neither header, and searching their bytes is much cheaper than decoding them.
-        if head.compression == Compression::None && header_names.iter().all(|name| name.find(&bytes).is_none()) {
+        // Most batches have none of these headers, and searching their bytes is much cheaper than decoding them.
+        let can_search = head.compression == Compression::None && name.tenant_header.is_default();
+        if can_search && header_names.iter().all(|name| name.find(&bytes).is_none()) {
             let offsets = OffsetRange::new(head.base_offset, head.next_offset());
             found.index.add(Priority::DEFAULT, offsets.intersection(range));
+            found.tenants.add(Tenant::NONE, offsets.intersection(range));
             continue;
         }
         // Counts leave out open and aborted transactions already.
@@ -58,6 +61,8 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedG
                 found.add_foreign(offset);
                 continue;
             }
+            let tenant = record.as_ref().map_or(Tenant::NONE, |record| tenant_of(record, &name.tenant_header));
+            found.tenants.add_one(tenant, offset);
             let priority = record.map_or(Priority::DEFAULT, |record| priority_of(&record));
             let end = offset.saturating_add(1);
             match runs.last_mut() {

@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::queue::{GroupId, Priority, Reason, Scan, TrimCause, Unreadable};
+use highwater_groups::queue::lease_table::Ahead;
+use highwater_groups::queue::{GroupId, Reason, Scan, TrimCause, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
 use highwater_types::{Offset, OffsetRange};
 
@@ -22,9 +23,9 @@ const BYTES_MAX: usize = 1 << 20;
 pub(crate) enum Purpose {
     /// Its messages are next.
     InOrder,
-    /// It has messages of this priority.
-    Ahead(Priority),
-    /// Its priorities are not known yet.
+    /// It has messages that are wanted ahead of their turn.
+    Ahead(Ahead),
+    /// Its priorities and tenants are not known yet.
     Index,
 }
 
@@ -150,7 +151,7 @@ mod tests {
 
     fn scanned_group() -> ScannedGroup {
         let group = GroupId::new("g").unwrap();
-        ScannedGroup { topic: "t".into(), group, ttl_ms: None, ttl_from: Offset::ZERO, reads_uncommitted: false }
+        ScannedGroup::new("t".into(), group, &QueueConfig::default())
     }
 
     #[test]
@@ -162,7 +163,7 @@ mod tests {
         let record = builder.finish().unwrap();
         let mut image = QueuesImage::default();
         for change in [
-            Change::Configured { config: QueueConfig::default(), start: at(0) },
+            Change::Configured { config: Box::default(), start: at(0) },
             Change::Retained { offset: at(0), record: record.clone() },
             Change::Retained { offset: at(7), record },
         ] {

@@ -31,6 +31,7 @@ impl Record for QueueRecord {
             Change::Noted { notes } => {
                 notes.iter().map(|(key, value)| 8 + key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
             }
+            Change::TenantsLimited { changes } => changes.iter().map(|change| HEAD + change.tenant.len()).sum(),
             Change::Configured { .. }
             | Change::Marked { .. }
             | Change::Rescheduled { .. }

@@ -234,6 +234,9 @@ pub(crate) struct MoveMessage {
     offset: i64,
     #[serde(default)]
     cancel: bool,
+    /// Cancels it even if a worker has it.
+    #[serde(default)]
+    running: bool,
     /// Leads to the page of the message instead of that of the queue.
     #[serde(default)]
     stay: bool,
@@ -256,6 +259,7 @@ impl Action for MoveMessage {
             .number("partition", Some(self.partition))
             .option("offset", &self.offset.to_string())
             .option("at", at)
+            .flag("running", self.running)
             .line()
     }
 
@@ -275,6 +279,7 @@ impl Action for MoveMessage {
             p.notice.bad {
                 "No worker of " b { (name) } " gets message " (self.partition) " / " (self.offset)
                 ". This cannot be undone. It stays in the topic, and other queues are not affected."
+                @if self.running { " The worker that has it loses its lease, but may still finish the job." }
             }
             @if let Some(record) = &record { (records::whole(self.place(), record)) }
         };
@@ -284,11 +289,23 @@ impl Action for MoveMessage {
     async fn run(&self, client: &Client) -> Result<String> {
         let (topic, group, partition, offset) = (self.topic.clone(), self.group.clone(), self.partition, self.offset);
         if self.cancel {
-            client.cancel_message(v1::CancelRequest { topic, group, partition, offset }).await?;
+            let running = self.running;
+            client
+                .cancel_message(v1::CancelRequest { topic, group, partition, offset, running, ..Default::default() })
+                .await?;
             return Ok(format!("Cancelled message {partition} / {offset}."));
         }
         let deliver_at_ms = client.clock().now().as_ms();
-        client.reschedule_message(v1::RescheduleRequest { topic, group, partition, offset, deliver_at_ms }).await?;
+        client
+            .reschedule_message(v1::RescheduleRequest {
+                topic,
+                group,
+                partition,
+                offset,
+                deliver_at_ms,
+                ..Default::default()
+            })
+            .await?;
         Ok(format!("Message {partition} / {offset} is due now."))
     }
 }

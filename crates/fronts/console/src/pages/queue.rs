@@ -1,6 +1,7 @@
 //! The page of a queue group: its counts, its next messages and its settings.
 
 mod setup;
+mod tenants;
 
 use std::cmp::Reverse;
 
@@ -105,6 +106,7 @@ impl Page for Queue {
                 (folded_form::<SetQueue>(visit, "Change the settings", &fixed, settings_fields(&settings, |_| true)))
             }
             (settings_table(&settings))
+            (tenants::tenant_limits(visit, topic, group, &described.tenant_limits))
         };
         Ok(View::new(format!("Queue {}", setup.queue.name), body))
     }
@@ -130,6 +132,7 @@ impl Queue {
                 "idle" | "working" => {}
                 "stuck" => { " " span.badge.bad { "stuck" } }
                 "dead-letters" => { " " span.badge { "dead-letter queue" } }
+                "limited" => { " " span.badge { "at its limit" } }
                 "retry" => { " " span.badge { "retry queue" } }
                 other => { " " span.badge.warn { (other.replace('-', " ")) } }
             }
@@ -271,6 +274,9 @@ fn warnings(partitions: &[v1::QueuePartition], settings: &v1::QueueSettings, set
         }
         @else if role == QueueRole::Retry { p.notice { "This is a retry queue: its messages wait until they expire into another queue." } }
         @else if unattended > 0 { p.notice.warn { "No worker is connected for " (counted(unattended, "waiting message")) "." } }
+        @if partitions.iter().any(|partition| partition.limit() != v1::QueueLimit::Unspecified) {
+            p.notice { "Messages wait for a limit on rate or concurrency: see the " a href="#settings" { "settings" } "." }
+        }
         @if partitions.iter().any(|partition| partition.dead >= settings.dead_max().into()) {
             p.notice.bad { "A partition delivers nothing, because it has reached its limit of dead letters. Redrive or drop them." }
         }

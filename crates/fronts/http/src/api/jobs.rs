@@ -3,12 +3,13 @@
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use highwater_notation::position::parse_moment_at;
 use highwater_proto::v1::{self, MessageEnding, MessageState};
 use highwater_types::queue::headers::{QUEUE, queue_address};
 use highwater_web::client::Client;
 use highwater_web::dead_letters::History;
 use highwater_web::message::{Readable, fields_of, time};
-use highwater_web::problem::Result;
+use highwater_web::problem::{Problem, Result};
 use highwater_web::value::Value;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
@@ -143,4 +144,59 @@ pub(super) async fn describe_job(
     let (worker, not_before, history) = (&status.worker, not_before_ms.map(time), History::of(&status));
     let job = Job { state, worker, not_before, result, result_base64, history };
     Ok(Json(job).into_response())
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Cancellation {
+    /// Cancels the job even if a worker has it. Its lease ends, and it is not retried.
+    #[serde(default)]
+    running: bool,
+    /// The `topic_id` that was returned with the job.
+    topic_id: Option<String>,
+}
+
+/// Cancels a job, or any other message. The answer is 409 if it has ended, or if it is running and `running` is not set.
+#[utoipa::path(
+    post, path = "/v1/jobs/{topic}/{group}/{partition}/{offset}/cancel", tag = "jobs", params(JobPath),
+    request_body = Cancellation, responses((status = 204, description = "Cancelled.")),
+)]
+pub(super) async fn cancel_job(
+    client: Client,
+    Path(JobPath { topic, group, partition, offset }): Path<JobPath>,
+    Json(given): Json<Cancellation>,
+) -> Result<StatusCode> {
+    let topic_id = topic_id(given.topic_id)?;
+    client
+        .cancel_message(v1::CancelRequest { topic, group, partition, offset, running: given.running, topic_id })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewTime {
+    /// A time such as `2027-01-31T08:00:00Z`, `+15m` for 15 minutes from now, or `now`.
+    at: String,
+    /// The `topic_id` that was returned with the job.
+    topic_id: Option<String>,
+}
+
+/// Changes the time at which a waiting job is delivered. The answer is 409 if it is running or has ended.
+#[utoipa::path(
+    post, path = "/v1/jobs/{topic}/{group}/{partition}/{offset}/reschedule", tag = "jobs", params(JobPath),
+    request_body = NewTime, responses((status = 204, description = "Changed.")),
+)]
+pub(super) async fn reschedule_job(
+    client: Client,
+    Path(JobPath { topic, group, partition, offset }): Path<JobPath>,
+    Json(given): Json<NewTime>,
+) -> Result<StatusCode> {
+    let at = parse_moment_at(&given.at, client.clock().now());
+    let deliver_at_ms = at.map_err(|error| Problem::invalid(format!("at is invalid: {error}")))?.as_ms();
+    let topic_id = topic_id(given.topic_id)?;
+    client
+        .reschedule_message(v1::RescheduleRequest { topic, group, partition, offset, deliver_at_ms, topic_id })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
 }

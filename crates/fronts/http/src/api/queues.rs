@@ -1,4 +1,4 @@
-//! Lists, describes, sets and deletes queue groups.
+//! Lists, describes, sets, pauses and deletes queue groups.
 
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
@@ -29,10 +29,15 @@ impl<S: Send + Sync> FromRequestParts<S> for Named {
 
     async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self> {
         let Path(path): Path<QueuePath> = Path::from_request_parts(head, state).await?;
+        Self::resolve(&Client::of(head)?, path).await
+    }
+}
+
+impl Named {
+    pub(super) async fn resolve(client: &Client, path: QueuePath) -> Result<Self> {
         if path.group != "-" {
             return Ok(Self(path));
         }
-        let client = Client::of(head)?;
         let found = client.lookup_queue(v1::LookupQueueRequest { name: path.topic.clone(), vhost: None }).await;
         // A queue group may have this name too.
         if client.topic_view(&path.topic).is_ok() {
@@ -87,7 +92,7 @@ pub(super) struct QueueState {
     dead: u64,
     /// The workers that are connected, or have polled within a minute. Null while a node is too old to count them.
     workers: Option<u32>,
-    /// `paused`, `stuck`, `dead-letters`, `retry`, `no-workers`, `idle` or `working`.
+    /// `paused`, `stuck`, `dead-letters`, `retry`, `no-workers`, `limited`, `idle` or `working`.
     state: String,
     /// For how long the first due message has been due.
     oldest_age_ms: Option<u64>,
@@ -154,6 +159,17 @@ pub(super) struct QueueSettings {
     max_attempts: Option<u32>,
     backoff: Option<Backoff>,
     order: Option<Order>,
+    /// The maximum rate of deliveries, divided among the partitions: `off`, or such as `100/s`, `5/10m` or, with a burst,
+    /// `1000/h:50`.
+    rate: Option<String>,
+    /// The maximum number of leased messages, divided among the partitions; 0 is no limit.
+    concurrency: Option<u32>,
+    /// The header that holds the tenant of a message, or `default`.
+    tenant_header: Option<String>,
+    /// Like `rate`, for each tenant in each partition.
+    tenant_rate: Option<String>,
+    /// Like `concurrency`, for each tenant in each partition.
+    tenant_concurrency: Option<u32>,
     /// A new group skips the messages that are already in the topic.
     #[serde(default)]
     from_end: bool,
@@ -199,11 +215,52 @@ pub(super) async fn set_queue(
         attempts_max: given.max_attempts,
         backoff: backoff.map(|backoff| v1::QueueBackoff { kind: Some(v1::queue_backoff::Kind::Exponential(backoff)) }),
         order: order.into(),
+        rate: given.rate,
+        concurrency: given.concurrency,
+        tenant_header: given.tenant_header,
+        tenant_rate: given.tenant_rate,
+        tenant_concurrency: given.tenant_concurrency,
         ..Default::default()
     });
     let QueuePath { topic, group } = queue;
     let request = v1::SetQueueRequest { topic, group, settings, from_end: given.from_end, ..Default::default() };
     Ok(if client.set_queue(request).await?.is_new { StatusCode::CREATED } else { StatusCode::NO_CONTENT })
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Pause {
+    /// The reason, which is shown with the queue.
+    #[serde(default)]
+    reason: String,
+}
+
+/// Stops the deliveries of a queue group. Workers can still settle the messages that they have.
+#[utoipa::path(
+    post, path = "/v1/queues/{topic}/{group}/pause", tag = "queues", params(QueuePath), request_body = Pause,
+    responses((status = 204, description = "Paused.")),
+)]
+pub(super) async fn pause_queue(
+    client: Client,
+    Named(QueuePath { topic, group }): Named,
+    Json(Pause { reason }): Json<Pause>,
+) -> Result<StatusCode> {
+    client.pause_queue(v1::PauseQueueRequest { topic, group, reason, partition: None }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Resumes the deliveries of a queue group, whether an operator or the breaker has paused it.
+#[utoipa::path(
+    post, path = "/v1/queues/{topic}/{group}/resume", tag = "queues", params(QueuePath),
+    responses((status = 204, description = "Resumed.")),
+)]
+pub(super) async fn resume_queue(
+    client: Client,
+    Named(QueuePath { topic, group }): Named,
+    _: Json<NoOptions>,
+) -> Result<StatusCode> {
+    client.resume_queue(v1::ResumeQueueRequest { topic, group, partition: None }).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Deletes a queue group. Its messages stay, unless the topic was created for its AMQP or SQS queue.

@@ -20,7 +20,7 @@ use super::{Attribute, Attributes, Message, NewMessage, ReceivedMessage, Sent, r
 /// The prefix of the headers that are no attributes.
 const OWN: &str = "sqs.";
 /// The prefix of an attribute whose name means something else among headers.
-const ESCAPED: &str = "sqs.attribute.";
+const ESCAPED: &str = protocol_headers::SQS_ESCAPE;
 /// Precedes an attribute whose type is not `String`.
 const TYPE: &str = "sqs.type";
 const DEDUPLICATION_ID: &str = "sqs.deduplication-id";

@@ -14,6 +14,7 @@ use super::image::Mark;
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
 use super::supply::Supply;
+use super::tenant_limits::{TenantChange, TenantError};
 use super::terms::Terms;
 use crate::consumer::ids::{Moment, Ticket};
 use crate::transaction::Transaction;
@@ -35,6 +36,27 @@ pub struct Context {
     /// The first offset that is not committed yet.
     pub log_end: Offset,
     pub memory: Supply,
+    pub share: Share,
+}
+
+/// The place of a partition in its topic, which determines its share of the queue group's limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Share {
+    pub partition: u32,
+    /// The number of the topic's partitions.
+    pub partitions: u32,
+}
+
+impl Share {
+    /// The share of the only partition.
+    pub const WHOLE: Self = Self { partition: 0, partitions: 1 };
+
+    /// Returns the partition's part of a total. It is at least 1, so that no partition stops for good.
+    pub(super) fn of(self, total: u32) -> u32 {
+        let partitions = self.partitions.max(1);
+        let has_remainder = self.partition < total % partitions;
+        (total / partitions + u32::from(has_remainder)).max(1)
+    }
 }
 
 /// A request to a queue.
@@ -100,6 +122,8 @@ pub enum Command {
     Cancel {
         /// The message.
         offset: Offset,
+        /// True if a lease of the message is ended, instead of refusing the command.
+        ends_lease: bool,
     },
     /// Cancels all messages that wait. Dead messages and those that a worker has stay.
     Purge {
@@ -147,6 +171,10 @@ pub enum Command {
     Configure {
         /// The new settings.
         config: Box<QueueConfig>,
+    },
+    /// Changes the limits of single tenants. Needs feature level 27.
+    LimitTenants {
+        changes: Vec<TenantChange>,
     },
     /// Copies the records of unfinished messages into the image before retention deletes them. Messages that are done, or
     /// do not fit into [`RETAINED_BYTES_MAX`](super::limits::RETAINED_BYTES_MAX), are skipped.
@@ -252,6 +280,8 @@ pub enum Stall {
     GroupCap,
     /// This worker has as many messages in flight as the settings allow.
     WorkerCap,
+    /// The queue group, or each tenant with a deliverable message, is at its limit of rate or concurrency.
+    Limited,
     /// The window is full and has no deliverable message. Scanning continues when some of its messages are done.
     WindowFull,
     /// The queue group has as many dead messages as its settings allow.
@@ -322,6 +352,7 @@ pub enum Answer {
     /// To [`Command::Purge`] and [`Command::PurgeLeased`].
     Purge(Moved),
     Configure(Result<(), ConfigError>),
+    LimitTenants(Result<(), TenantError>),
     /// To all other commands.
     Done,
 }

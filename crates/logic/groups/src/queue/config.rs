@@ -4,6 +4,7 @@
 //! [`highwater_types::queue::settings`].
 
 use highwater_types::queue::settings::{self, Number};
+use highwater_types::queue::{QueueRate, TenantHeader};
 use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value, malformed};
 use highwater_types::{Offset, codes, message, queue_settings};
 
@@ -166,9 +167,9 @@ pub struct QueueConfig {
     pub in_flight_max: usize,
     /// The most messages in flight with one worker.
     pub worker_in_flight_max: usize,
-    /// Every Nth message delivered is the oldest, whatever its priority and tenant; 0 disables this.
+    /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this.
     pub oldest_every: u32,
-    /// The number of deliverable messages that are scanned ahead. Priorities and tenants are compared among these only.
+    /// The number of deliverable messages that are scanned in the order of the log.
     pub look_ahead: usize,
     /// The most entries of the window: see [`settings::ENTRIES_MAX`].
     pub entries_max: usize,
@@ -195,6 +196,15 @@ pub struct QueueConfig {
     pub has_high_limit: bool,
     /// The first message to which `ttl_ms` applies; needs feature level 17.
     pub ttl_from: Offset,
+    /// The rate of deliveries in all partitions together. It needs feature level 27, as do the next four.
+    pub rate: QueueRate,
+    /// The most leased messages in all partitions together; 0 is no limit.
+    pub concurrency: u32,
+    pub tenant_header: TenantHeader,
+    /// The rate of deliveries for each tenant of a partition.
+    pub tenant_rate: QueueRate,
+    /// The most leased messages of each tenant of a partition; 0 is no limit.
+    pub tenant_concurrency: u32,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -203,7 +213,8 @@ message! {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
         on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
-        creator = 20, counts_requeues = 21, has_high_limit = 22, ttl_from = 23,
+        creator = 20, counts_requeues = 21, has_high_limit = 22, ttl_from = 23, rate = 24, concurrency = 25,
+        tenant_header = 26, tenant_rate = 27, tenant_concurrency = 28,
     }.check()
 }
 
@@ -226,6 +237,9 @@ macro_rules! derive_numbers {
                     counts_requeues: false,
                     has_high_limit: false,
                     ttl_from: Offset::ZERO,
+                    rate: QueueRate::OFF,
+                    tenant_header: TenantHeader::DEFAULT,
+                    tenant_rate: QueueRate::OFF,
                 }
             }
         }
@@ -285,6 +299,17 @@ impl QueueConfig {
     /// at its limit of dead messages, nor keeps segments beyond the topic's retention.
     pub fn is_share_group(&self) -> bool {
         self.share.is_some_and(|share| share.first_partitions.is_some())
+    }
+
+    /// Returns whether the queue group as a whole has a limit on its rate or its concurrency.
+    pub const fn is_limited(&self) -> bool {
+        !self.rate.is_off() || self.concurrency > 0
+    }
+
+    /// Returns whether the settings need feature level 27.
+    pub const fn uses_limits(&self) -> bool {
+        let limits_tenants = !self.tenant_rate.is_off() || self.tenant_concurrency > 0;
+        self.is_limited() || limits_tenants || !self.tenant_header.is_default()
     }
 
     /// Returns what the queue group is to the rule for deleting.

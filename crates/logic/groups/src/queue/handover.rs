@@ -31,13 +31,13 @@ pub struct HandedLease {
     pub(super) left_ms: u64,
     pub(super) key: Option<u64>,
     pub(super) priority: u32,
-    pub(super) lane: u64,
+    pub(super) tenant: u64,
     pub(super) expires_at: Option<Timestamp>,
     pub(super) is_from_source: bool,
 }
 
 message! {
-    HandedLease { token = 1, held_ms = 2, left_ms = 3, key = 4, priority = 5, lane = 6, expires_at = 7, is_from_source = 8 }
+    HandedLease { token = 1, held_ms = 2, left_ms = 3, key = 4, priority = 5, tenant = 6, expires_at = 7, is_from_source = 8 }
 }
 
 impl Handover {

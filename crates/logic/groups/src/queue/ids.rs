@@ -100,6 +100,11 @@ impl KeyHash {
         }
     }
 
+    /// Returns the hash of a key.
+    pub fn of(key: &[u8]) -> Self {
+        Self::new(hash(key))
+    }
+
     pub(super) const fn get(self) -> u64 {
         self.0.get()
     }
@@ -111,10 +116,20 @@ number! {
 }
 
 impl Tenant {
-    /// Returns the lane of this tenant. Tenants in the same lane share its turns.
-    pub(super) fn lane(self) -> u16 {
-        u16::try_from(self.0 % u64::from(limits::TENANT_LANES)).unwrap_or(0)
+    /// The tenant of all messages that name none.
+    pub const NONE: Self = Self(0);
+
+    /// Returns the tenant whose header has this value. An empty one names none.
+    pub fn named(value: &[u8]) -> Self {
+        if value.is_empty() { Self::NONE } else { Self(hash(value)) }
     }
+}
+
+/// Returns the 64-bit FNV-1a hash, which is the same on every node and in every version, as a handover needs.
+fn hash(bytes: &[u8]) -> u64 {
+    const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0000_0100_0000_01b3;
+    bytes.iter().fold(BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
 }
 
 number! {

@@ -26,6 +26,7 @@ mod reopen;
 mod retained;
 mod saved_in_log;
 mod snapshot;
+mod tenants;
 
 pub use delays::DelayedSpan;
 pub use mark::Mark;
@@ -45,6 +46,7 @@ use super::priorities::PriorityIndex;
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
+use super::tenant_limits::TenantLimits;
 use crate::consumer::ids::GroupId;
 use crate::transaction::{Transaction, TransactionalId};
 use deleted::Deleted;
@@ -75,6 +77,7 @@ pub struct Queue {
     mark: Mark,
     /// The cluster from which this one has taken over may have delivered the messages before this offset.
     delivered_below: Offset,
+    tenant_limits: Arc<BTreeMap<String, TenantLimits>>,
 }
 
 impl Queue {
@@ -227,7 +230,7 @@ impl Queue {
 
     fn replay(&mut self, change: &Change) {
         match change {
-            Change::Configured { config, .. } => self.config = *config,
+            Change::Configured { config, .. } => self.config = **config,
             Change::Acked { ranges } => self.acked = self.acked.saturating_add(self.finish(ranges)),
             Change::Dropped { cause, ranges } => self.drop_messages(*cause, ranges),
             Change::Failed { offset, attempts, retry_at, attempt } => {
@@ -256,6 +259,7 @@ impl Queue {
             Change::Delayed { spans } => spans.iter().for_each(|(start, span)| self.note_delay(*start, *span)),
             Change::Copied { target, ranges } => self.note_copies(*target, ranges),
             Change::Marked { mark, rewinds } => self.move_to(*mark, *rewinds),
+            Change::TenantsLimited { changes } => self.limit_tenants(changes),
             Change::Adopted { outline } => self.adopt(outline),
             Change::EntriesAdopted { entries } => self.adopt_entries(entries),
             Change::ResultKept { .. }
@@ -431,7 +435,8 @@ impl QueuesImage {
                 Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);
             }
             Change::Configured { config, start } => {
-                let fresh = || Arc::new(Queue { delivered_below: self.delivered_below, ..Queue::new(*config, *start) });
+                let fresh =
+                    || Arc::new(Queue { delivered_below: self.delivered_below, ..Queue::new(**config, *start) });
                 let queue = self.queues.entry(record.group.clone()).or_insert_with(fresh);
                 Arc::make_mut(queue).replay(&record.change);
             }
@@ -453,7 +458,7 @@ impl QueueRecord {
     /// The first setting that is out of its bounds.
     pub fn create(group: GroupId, config: QueueConfig, start: Offset) -> Result<Self, ConfigError> {
         config.check()?;
-        Ok(Self { group, change: Change::Configured { config, start } })
+        Ok(Self { group, change: Change::Configured { config: Box::new(config), start } })
     }
 }
 

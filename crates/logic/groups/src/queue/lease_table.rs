@@ -7,7 +7,7 @@
 //! Never: holds attempts, journals, or done messages. These are in the image alone.
 //!
 //! Invariants:
-//! - A slot is in the one index that belongs to its state: `ready`, `keys` (waiting), `delivery_times`, or `deadlines`.
+//! - A slot is in the one index that belongs to its state: `tenants` (ready), `keys` (waiting), `delivery_times`, or `deadlines`.
 //!   A slot that is being settled is in none.
 //! - Leases and back-offs end by a monotonic clock; only delivery times and times to live use the wall clock.
 //! - A table is never rolled back in part: when a record cannot be committed, `Outbox::fail`
@@ -20,12 +20,14 @@ mod assignments;
 mod attempts;
 mod backlog;
 mod breaker;
+mod bucket;
 mod commit;
 mod dead_limit;
 mod deadlines;
 mod delay_index;
 mod delays;
 mod expiries;
+mod fairness;
 mod flow;
 mod foreign;
 mod handover;
@@ -46,6 +48,8 @@ mod scan;
 mod settle;
 mod slots;
 mod step;
+mod tenants;
+mod throttle;
 mod transfer;
 mod workers;
 
@@ -64,18 +68,21 @@ use crate::consumer::ids::{GroupId, Moment, Ticket};
 use attempts::FailedAttempts;
 use backlog::Backlog;
 use breaker::Breaker;
+use bucket::Bucket;
 use expiries::Expiries;
 use handover::Handed;
 use keys::Keys;
 use pages::OffsetSet;
-use ready::ReadyMessages;
 use slots::Slots;
 use step::{Step, View};
+use tenants::Tenants;
 use workers::Workers;
 
+pub use backlog::Ahead;
 pub use flow::{Flow, Obstacle};
 pub use inspect::{MessageState, Stats};
 pub use load::{Holder, Load};
+pub use throttle::Limit;
 
 /// The state of one queue that only the leader of the partition has, beside the image.
 #[derive(Debug)]
@@ -85,11 +92,14 @@ pub struct LeaseTable {
     serial: Serial,
     /// The order by which keys are held now; the settings may be newer by one commit.
     order: Order,
-    /// The isolation and the time to live with which the slots were scanned.
-    scanned_with: (bool, Option<u64>),
+    scanned_with: scan::Settings,
     slots: Slots,
-    /// The deliverable messages.
-    ready: ReadyMessages,
+    /// The deliverable messages by tenant.
+    tenants: Tenants,
+    /// The tokens for the rate of the whole queue.
+    bucket: Bucket,
+    /// The leased messages that have taken no token, because they are evicted.
+    evicted: BTreeSet<Offset>,
     /// The keys that are held, and the messages that wait for them.
     keys: Keys,
     /// The ends of leases and back-offs.
@@ -136,9 +146,11 @@ impl LeaseTable {
             nonce,
             serial: Serial::default(),
             order: queue.config().order,
-            scanned_with: scan::settings_of(queue.config()),
+            scanned_with: scan::Settings::of(queue.config()),
             slots: Slots::default(),
-            ready: ReadyMessages::default(),
+            tenants: Tenants::new(View { queue, context }),
+            bucket: Bucket::default(),
+            evicted: BTreeSet::new(),
             keys: Keys::default(),
             deadlines: OffsetSet::default(),
             delivery_times: BTreeSet::new(),
@@ -160,6 +172,7 @@ impl LeaseTable {
             handed: Handed::default(),
             is_deleted: false,
         };
+        table.tenants.reset_runs(table.indexed_range());
         table.take_over(View { queue, context });
         table.adopt_delays(View { queue, context });
         table
@@ -189,7 +202,7 @@ impl LeaseTable {
             Command::PurgeLeased => self.purge_leased(&mut step, ticket),
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),
             Command::Reschedule { offset, deliver_at } => self.reschedule(&mut step, ticket, offset, deliver_at),
-            Command::Cancel { offset } => self.cancel(&mut step, ticket, offset),
+            Command::Cancel { offset, ends_lease } => self.cancel(&mut step, ticket, offset, ends_lease),
             Command::Purge { end, holes } => self.purge(&mut step, ticket, end, &holes),
             Command::HandOver => self.hand_over(&mut step, ticket),
             Command::Redrive { ranges } => self.redrive(&mut step, ticket, &ranges),
@@ -200,6 +213,7 @@ impl LeaseTable {
             Command::Pause { reason } => operate::pause(&mut step, ticket, reason),
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),
+            Command::LimitTenants { changes } => operate::limit_tenants(&mut step, ticket, changes),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
             Command::Trim { start, cause } => self.trim(&mut step, ticket, start, cause),
             Command::Restart { start, delivered_below } => operate::restart(&mut step, ticket, start, delivered_below),

@@ -96,8 +96,10 @@ pub const REQUEST_ERASED_MAX: usize = 1_000;
 /// The most memory for the notes of a partition.
 pub const NOTES_BYTES_MAX: usize = 32 << 20;
 
-/// The number of lanes between which a priority's messages are delivered fairly. The hash of a tenant selects its lane.
-pub const TENANT_LANES: u16 = 1_024;
+/// The most tenants of a queue that have limits of their own. Every description of the queue lists them.
+pub const LIMITED_TENANTS_MAX: usize = 1_000;
+/// The longest name of such a tenant, in bytes.
+pub const TENANT_BYTES_MAX: usize = 128;
 
 // One decision must fit into one log entry, even when every outcome is a failure with a reason of maximum length. An
 // attempt holds a worker id, a reason and a few numbers.

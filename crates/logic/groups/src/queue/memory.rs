@@ -8,6 +8,12 @@ pub(super) const SLOT_BYTES: usize = 128;
 pub(super) const LEASE_BYTES: usize = 256;
 /// A worker or an assignee, with the longest name.
 pub(super) const WORKER_BYTES: usize = 512;
+/// A tenant with messages, with its places in the indexes.
+pub(super) const TENANT_BYTES: usize = 384;
+/// A run of a tenant's messages in the backlog.
+pub(super) const RUN_BYTES: usize = 32;
+/// The limits of a single tenant, with the longest name.
+pub(super) const TENANT_LIMITS_BYTES: usize = 320;
 /// An entry without its journal.
 pub(super) const ENTRY_BYTES: usize = 128;
 /// An attempt without its texts.

@@ -24,6 +24,7 @@ use super::notes::Note;
 use super::priorities::PriorityIndex;
 use super::ranges::columns;
 use super::results::MessageResult;
+use super::tenant_limits::TenantChange;
 use crate::consumer::ids::GroupId;
 use crate::consumer::record::Words;
 use crate::transaction::Transaction;
@@ -52,7 +53,7 @@ pub enum Change {
     /// The queue group has these settings. A new group begins at `start`.
     Configured {
         /// The settings.
-        config: QueueConfig,
+        config: Box<QueueConfig>,
         /// The first message of a new queue group.
         start: Offset,
     },
@@ -160,6 +161,8 @@ pub enum Change {
     Adopted { outline: Box<Queue> },
     /// Unfinished messages have these entries, or none.
     EntriesAdopted { entries: Vec<(Offset, Option<Entry>)> },
+    /// Single tenants have other limits. Needs feature level 27.
+    TenantsLimited { changes: Vec<TenantChange> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -191,6 +194,7 @@ oneof! {
         Adopted { outline = 1 } = 25,
         EntriesAdopted { entries = 1 } = 26,
         Compacted { below = 1, messages = 2 } = 27,
+        TenantsLimited { changes = 1 } = 28,
     }
 }
 
@@ -319,6 +323,7 @@ impl fmt::Display for QueueRecord {
             Change::Following { source_end: None, .. } => write!(f, "released"),
             Change::Adopted { outline } => write!(f, "adopted start={}", outline.start()),
             Change::EntriesAdopted { entries } => write!(f, "entries-adopted entries={}", entries.len()),
+            Change::TenantsLimited { changes } => write!(f, "tenants-limited group={group} tenants={}", changes.len()),
             Change::Deleted => write!(f, "deleted group={group}"),
         }
     }

@@ -137,7 +137,7 @@ pub(super) fn read(fields: &Fields<'_>, number: u32) -> Result<Arc<Results>, Dec
 mod tests {
     use super::*;
     use crate::queue::amendment::Amendments;
-    use crate::queue::{QueueConfig, QueueRecord, QueuesImage, record};
+    use crate::queue::{QueueRecord, QueuesImage, record};
 
     fn group() -> GroupId {
         GroupId::new("pdf").unwrap()
@@ -150,7 +150,7 @@ mod tests {
 
     fn with_results(results: &[(usize, u64)]) -> QueuesImage {
         let mut image = QueuesImage::default();
-        replay(&mut image, Change::Configured { config: QueueConfig::default(), start: Offset::ZERO });
+        replay(&mut image, Change::Configured { config: Box::default(), start: Offset::ZERO });
         for (offset, &(bytes, keep_ms)) in (0..).zip(results) {
             let result = MessageResult { value: vec![1; bytes].into(), content_type: String::new(), keep_ms };
             let (offset, at) = (Offset::new(offset).unwrap(), Timestamp::from_ms(0));

@@ -14,9 +14,12 @@ pub struct Terms {
     pub tells_first_attempt: bool,
     /// The messages that the worker had under an earlier leader, if it wants only those. Pauses and limits do not apply.
     pub claimed: Option<Vec<Offset>>,
+    /// True if the messages are taken to be dropped from the head of the queue. Fairness, and limits on rate and concurrency,
+    /// do not apply.
+    pub evicts: bool,
 }
 
-message! { Terms { lease_ms = 1, batching = 2, settles_by_offset = 3, tells_first_attempt = 4, claimed = 5 } }
+message! { Terms { lease_ms = 1, batching = 2, settles_by_offset = 3, tells_first_attempt = 4, claimed = 5, evicts = 6 } }
 
 impl Terms {
     /// Returns the terms of leases that do not expire. These are not handed over to the next leader.

@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, PriorityIndex, Queue,
-    QueueConfig, QueueRecord, QueuesImage, Reason, Reply, Scan, Supply, Ticket, Unreadable, record,
+    Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, PriorityIndex,
+    Queue, QueueConfig, QueueRecord, QueuesImage, Reason, Reply, Scan, Share, Supply, TenantRuns, Ticket, Unreadable,
+    record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -30,6 +31,7 @@ pub(crate) struct Leader {
     pub(crate) wall_ms: i64,
     pub(crate) log_end: u64,
     pub(crate) memory: Supply,
+    pub(crate) share: Option<Share>,
     pub(crate) tickets: u64,
     entries: u64,
     /// Counts the leaders.
@@ -48,7 +50,15 @@ impl Leader {
 
     pub(crate) fn context(&self) -> Context {
         let (now, wall) = (Moment::new(self.now_ms), Timestamp::from_ms(self.wall_ms));
-        Context { now, wall, trusted: wall, jumped_to: None, log_end: offset(self.log_end), memory: self.memory }
+        Context {
+            now,
+            wall,
+            trusted: wall,
+            jumped_to: None,
+            log_end: offset(self.log_end),
+            memory: self.memory,
+            share: self.share.unwrap_or(Share::WHOLE),
+        }
     }
 
     pub(crate) fn queue(&self) -> &Queue {
@@ -78,10 +88,13 @@ impl Leader {
                 return Some(leases.offer(queue, &read(range), context));
             }
             match leases.next_to_index(queue, context) {
-                Some(range) => leases.offer_index(&PriorityIndex::of_scan(&read(range)), 0),
+                Some(range) => {
+                    let scan = read(range);
+                    leases.offer_index(queue, &PriorityIndex::of_scan(&scan), &TenantRuns::of_scan(&scan), 0);
+                }
                 None => {
-                    let (priority, range) = leases.next_scan_ahead(queue, context)?;
-                    leases.offer_ahead(queue, priority, &read(range), context);
+                    let (ahead, range) = leases.next_scan_ahead(queue, context)?;
+                    leases.offer_ahead(queue, ahead, &read(range), context);
                 }
             }
             Some(leases.record_index(queue, context))
@@ -136,7 +149,7 @@ impl Leader {
         self.image.replay_entry(LogIndex::new(self.entries), &records);
         if self.image.queue(&group()).is_none() {
             self.leases = None;
-        } else if self.leases.is_some() {
+        } else if self.leases.is_some() && !records.iter().any(|record| record.change == Change::Deleted) {
             self.with_leases(|leases, queue, context| leases.committed(queue, &records, context));
         } else {
             self.lead();
@@ -168,6 +181,9 @@ impl Leader {
         assert_eq!(image, self.image);
         self.image = image;
         self.lead();
+        if self.leases.is_some() {
+            self.with_leases(|leases, queue, context| leases.lead_since(context.now, queue, context));
+        }
         (lost, unknown.unwrap_or_default())
     }
 }

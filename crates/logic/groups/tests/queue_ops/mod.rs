@@ -38,6 +38,7 @@ pub(crate) enum Op {
     },
     Cancel {
         pick: u64,
+        ends_lease: bool,
     },
     /// An operator redrives or drops dead messages, purges or pauses the queue, or resumes it.
     Send(Command),
@@ -85,7 +86,7 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
         3 => (worker(), prop::collection::vec((any::<usize>(), 0..8_usize), 1..4))
             .prop_map(|(worker, picks)| Op::Settle { worker, picks }),
         2 => (any::<u64>(), -100..2_000_i64).prop_map(|(pick, in_ms)| Op::Reschedule { pick, in_ms }),
-        1 => any::<u64>().prop_map(|pick| Op::Cancel { pick }),
+        2 => any::<(u64, bool)>().prop_map(|(pick, ends_lease)| Op::Cancel { pick, ends_lease }),
         2 => (0..40_u64, 1..20_u64).prop_map(|(from, count)| Op::Send(Command::Redrive { ranges: range(from, count) })),
         1 => (0..40_u64, 1..4_u64).prop_map(|(from, count)| Op::Send(Command::DropDead { ranges: range(from, count) })),
         3 => (0..30_u64, 1..12_u64).prop_map(|(from, count)| Op::Replay { from, count }),
@@ -127,6 +128,10 @@ pub(crate) fn config(order: Order, number: usize) -> QueueConfig {
             window_ms: 4_000,
             probe_after_ms: 400,
         }),
+        rate: ["off", "off", "off", "8/s:3"][number].parse().unwrap(),
+        concurrency: [0, 0, 5, 0][number],
+        tenant_rate: ["off", "5/s:2", "off", "off"][number].parse().unwrap(),
+        tenant_concurrency: [0, 0, 2, 3][number],
         ..QueueConfig::default()
     }
 }

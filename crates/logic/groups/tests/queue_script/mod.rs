@@ -8,7 +8,8 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use highwater_groups::queue::{
     AckToken, Answer, Backoff, Batching, BreakerConfig, Command, Decision, KeyHash, Message, Nonce, OnExpiry, Order,
-    Outcome, Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, ShareConfig, Tenant, Terms, WorkerId,
+    Outcome, Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, ShareConfig, Tenant, TenantChange,
+    TenantLimits, Terms, WorkerId,
 };
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
@@ -58,6 +59,11 @@ impl<'a> Words<'a> {
 
     fn reason(&self) -> Reason {
         Reason::new(self.pairs.get("reason").unwrap_or(&"broken"))
+    }
+
+    fn tenant_change(&self) -> TenantChange {
+        let limits = TenantLimits { rate: self.number("rate"), concurrency: self.number("concurrency") };
+        TenantChange { tenant: self.plain[0].to_owned(), resets: self.plain.contains(&"reset"), limits }
     }
 
     fn offset(&self) -> Offset {
@@ -132,7 +138,7 @@ impl Script {
             self.log.push(Message {
                 key: words.pairs.get("key").map(|key| KeyHash::new(hash(key))),
                 priority: words.number("priority").map_or(Priority::DEFAULT, Priority::new),
-                tenant: Tenant::new(words.pairs.get("tenant").map_or(0, |tenant| hash(tenant))),
+                tenant: Tenant::named(words.pairs.get("tenant").unwrap_or(&"").as_bytes()),
                 deliver_at: after("in"),
                 expires_at: after("ttl"),
                 is_from_source: words.plain.contains(&"from-source"),
@@ -214,7 +220,7 @@ impl Script {
                 offset: words.offset(),
                 deliver_at: Timestamp::from_ms(words.number("at").unwrap()),
             },
-            "cancel" => Command::Cancel { offset: words.offset() },
+            "cancel" => Command::Cancel { offset: words.offset(), ends_lease: words.plain.contains(&"running") },
             "redrive" => Command::Redrive { ranges: ranges() },
             "replay" => Command::Replay { offsets: offsets_in(&ranges()) },
             "drop-waiting" => Command::Discard { offsets: offsets_in(&ranges()) },
@@ -224,6 +230,8 @@ impl Script {
             "hand-over" => Command::HandOver,
             "resume" => Command::Resume,
             "configure" => Command::Configure { config: Box::new(config(words)) },
+            "limit" => Command::LimitTenants { changes: vec![words.tenant_change()] },
+            "restart" => Command::Restart { start: words.offset(), delivered_below: None },
             "keep" => {
                 let record = |at: &&str| (Offset::new(at.parse().unwrap()).unwrap(), Bytes::from_static(b"its record"));
                 Command::Retain { records: words.plain.iter().map(record).collect() }
@@ -326,6 +334,10 @@ fn config(words: &Words<'_>) -> QueueConfig {
     config.look_ahead = words.number("ahead").unwrap_or(config.look_ahead);
     config.entries_max = words.number("entries").unwrap_or(config.entries_max);
     config.dead_max = words.number("dead").unwrap_or(config.dead_max);
+    config.rate = words.number("rate").unwrap_or_default();
+    config.concurrency = words.number("concurrency").unwrap_or(0);
+    config.tenant_rate = words.number("tenant-rate").unwrap_or_default();
+    config.tenant_concurrency = words.number("tenant-concurrency").unwrap_or(0);
     config.share =
         words.plain.contains(&"share").then(|| ShareConfig { first_partitions: Some(1), ..ShareConfig::default() });
     config.retries_without_limit = words.plain.contains(&"unlimited");

@@ -31,6 +31,7 @@ fn answer(answer: &Answer) -> String {
         Answer::Replay { messages, rest: Some(rest) } => format!("{messages} messages, and no room for {rest}"),
         Answer::Purge(answer) => moved(answer),
         Answer::Configure(answer) => result(answer, done),
+        Answer::LimitTenants(answer) => result(answer, done),
         Answer::Done => "done".to_owned(),
     }
 }

@@ -17,7 +17,7 @@ use super::{Message, Properties, is_hidden, shared_name};
 use crate::table::{NAME_BYTES_MAX, Table, Value};
 
 /// The prefix for a header of a message whose name has a meaning in a record.
-const ESCAPE: &str = "amqp.header.";
+const ESCAPE: &str = protocol_headers::AMQP_ESCAPE;
 
 const CONTENT_TYPE: &str = "content-type";
 const CORRELATION_ID: &str = "correlation-id";

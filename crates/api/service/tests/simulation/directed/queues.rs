@@ -82,7 +82,12 @@ pub fn rest_by_a_wrong_clock(world: &mut World) {
 impl World {
     fn make_queue(&mut self, to: Machine, topic: &Topic) -> bool {
         let (group, config) = (group(), QueueConfig::default());
-        let request = || Request::MakeQueue { topic: topic.0.clone(), partition: 0, group: group.clone(), config };
+        let request = || Request::MakeQueue {
+            topic: topic.0.clone(),
+            partition: 0,
+            group: group.clone(),
+            config: Box::new(config),
+        };
         self.history.note(Kind::QueueMade { queue: queue(topic), settings: translation::settings(&config) });
         self.until("the queue is made", |world| matches!(world.ask(to, request()), Some(Response::Done)))
     }

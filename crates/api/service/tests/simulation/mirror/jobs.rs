@@ -1,7 +1,7 @@
 //! The queue of the source's partitions, and the answers that a standby gets about it.
 
 use bytes::Bytes;
-use highwater_groups::queue::{Change, DeathCause, GroupId, Queue, QueueConfig, QueueRecord, QueuesImage};
+use highwater_groups::queue::{Change, DeathCause, GroupId, Queue, QueueRecord, QueuesImage};
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp, message, wire};
 
 use super::source::Log;
@@ -58,7 +58,7 @@ pub fn outcome(queue: &Queue, offset: Offset) -> Option<bool> {
 impl Default for Jobs {
     fn default() -> Self {
         let mut jobs = Self { image: QueuesImage::default(), revision: 0, finished: Vec::new() };
-        jobs.apply(Change::Configured { config: QueueConfig::default(), start: Offset::ZERO });
+        jobs.apply(Change::Configured { config: Box::default(), start: Offset::ZERO });
         jobs
     }
 }

@@ -126,8 +126,10 @@ pub fn batch(values: &[Value], stamp: Option<ProducerStamp>, dice: &mut Dice) ->
         let padding = if dice.percent(5) { dice.between(2_000..=9_000) } else { dice.between(0..=200) };
         let bytes = value.bytes(8 + usize::try_from(padding).unwrap());
         let key = value.key().map(u64::to_be_bytes);
-        let delay: [(&str, Option<&[u8]>); 1] = [("delay", Some(DELAY_MS))];
-        let headers = if value.is_delayed() { delay.as_slice() } else { &[] };
+        // Most messages have no tenant, so that the others are scanned ahead of them.
+        let tenant = [b"a", b"b"].get(bytes.len() % 5).map(|name| ("tenant", Some(name.as_slice())));
+        let delay = value.is_delayed().then_some(("delay", Some(DELAY_MS)));
+        let headers: &Vec<_> = &tenant.into_iter().chain(delay).collect();
         builder.append(time, key.as_ref().map(<[u8; 8]>::as_slice), Some(&bytes), headers).unwrap();
     }
     builder.finish().unwrap()

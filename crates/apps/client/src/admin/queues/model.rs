@@ -10,6 +10,7 @@ use highwater_types::{Offset, PartitionId, Timestamp, TopicName};
 use super::names::QueueCounts;
 use super::settings::QueueSettings;
 use super::status::MessageStatus;
+use super::tenants::{QueueLimit, TenantLimits};
 use crate::reader::ReadRecord;
 use crate::wire::{FromWire, Missing, Required, wire_enums, wire_structs};
 
@@ -59,6 +60,8 @@ pub struct QueueDescription {
     pub partitions: Vec<QueuePartition>,
     /// The connected workers of all partitions together; `None` if a node is too old to count them.
     pub workers: Option<u32>,
+    /// The tenants that have limits of their own, sorted by name.
+    pub tenant_limits: Vec<TenantLimits>,
 }
 
 /// The origin of a pause.
@@ -128,6 +131,8 @@ pub struct QueuePartition {
     pub done_ranges: u32,
     /// The high watermark, which is the first offset that is not committed.
     pub log_end: Option<Offset>,
+    /// The limit that holds back its deliverable messages, if one is reached.
+    pub limit: Option<QueueLimit>,
 }
 
 /// The messages to peek at.
@@ -240,10 +245,11 @@ impl QueueDescription {
 
 wire_structs! {
     QueueListing => QueueListing { topic, group, name, kind, vhost, ttl = ttl_ms, counts, stream }
-    DescribeQueueResponse => QueueDescription { topic, group, settings, partitions, workers }
+    DescribeQueueResponse => QueueDescription { topic, group, settings, partitions, workers, tenant_limits }
     QueuePartition => QueuePartition {
         partition, waiting, ready, blocked, delayed, resting, unseen, leased, dead, acked, dropped, trimmed, workers,
         connected_workers, is_full, pause, oldest = oldest_offset, oldest_age = oldest_age_ms, done_ranges, log_end,
+        limit,
     }
     QueuePause => QueuePause { by, at = at_ms, reason }
 }

@@ -24,7 +24,7 @@ pub struct QueueCounts {
     pub dead: u64,
     /// The connected workers; `None` if a node is too old to count them.
     pub workers: Option<u32>,
-    /// `paused`, `stuck`, `dead-letters`, `retry`, `no-workers`, `idle` or `working`.
+    /// `paused`, `stuck`, `dead-letters`, `retry`, `no-workers`, `limited`, `idle` or `working`.
     pub state: String,
     /// For how long the first due message has been due.
     pub oldest_age: Option<Duration>,

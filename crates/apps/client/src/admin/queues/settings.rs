@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_types::queue::settings::{self, Number};
+use highwater_types::queue::{QueueRate, TenantHeader};
 use highwater_types::queue_settings;
 
 use crate::wire::{FromWire, Missing, WireEnum, millis, wire_enums, wire_structs, wire_values};
@@ -143,7 +144,11 @@ impl QueueSettings {
             window: Duration::default_of(settings::BREAKER_WINDOW_MS),
             probe_after: Duration::default_of(settings::BREAKER_PROBE_AFTER_MS),
         };
-        Self::default_numbers().backoff(backoff).order(QueueOrder::None).on_expiry(OnExpiry::Dead).breaker(breaker)
+        let unlimited = Self::default_numbers()
+            .rate(QueueRate::OFF)
+            .tenant_rate(QueueRate::OFF)
+            .tenant_header(TenantHeader::DEFAULT);
+        unlimited.backoff(backoff).order(QueueOrder::None).on_expiry(OnExpiry::Dead).breaker(breaker)
     }
 
     /// Sets how long a worker may keep a message without extending its lease.
@@ -181,6 +186,50 @@ impl QueueSettings {
     pub fn breaker(self, breaker: QueueBreaker) -> Self {
         Self { breaker: Some(breaker), ..self }
     }
+
+    /// Limits the rate of deliveries. Each partition gets an equal part of it.
+    ///
+    /// ```
+    /// # fn main() -> Result<(), highwater_client::InvalidRate> {
+    /// let settings = highwater_client::QueueSettings::new().rate("100/s".parse()?).tenant_concurrency(2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn rate(self, rate: QueueRate) -> Self {
+        Self { rate: Some(rate), ..self }
+    }
+
+    /// Limits the number of leased messages; 0 is no limit. Each partition gets an equal part of it.
+    #[must_use]
+    pub fn concurrency(self, messages: u32) -> Self {
+        Self { concurrency: Some(messages), ..self }
+    }
+
+    /// Sets the header that holds the tenant of a message.
+    #[must_use]
+    pub fn tenant_header(self, header: TenantHeader) -> Self {
+        Self { tenant_header: Some(header), ..self }
+    }
+
+    /// Limits the rate of deliveries for each tenant in each partition.
+    #[must_use]
+    pub fn tenant_rate(self, rate: QueueRate) -> Self {
+        Self { tenant_rate: Some(rate), ..self }
+    }
+
+    /// Limits the number of leased messages of each tenant in each partition; 0 is no limit.
+    #[must_use]
+    pub fn tenant_concurrency(self, messages: u32) -> Self {
+        Self { tenant_concurrency: Some(messages), ..self }
+    }
+
+    /// Returns whether a setting is turned on that nodes from before the limits would ignore.
+    pub(super) fn uses_limits(&self) -> bool {
+        let has_rate = [self.rate, self.tenant_rate].into_iter().flatten().any(|rate| !rate.is_off());
+        let has_concurrency = self.concurrency.max(self.tenant_concurrency) > Some(0);
+        has_rate || has_concurrency || self.tenant_header.is_some_and(|header| !header.is_default())
+    }
 }
 
 /// The type of a numeric setting.
@@ -214,6 +263,30 @@ impl Setting<Option<u64>> for Duration {
 impl Setting<Option<Self>> for u32 {
     fn field(value: Option<Self>) -> Option<Self> {
         value
+    }
+}
+
+impl Setting<Option<String>> for QueueRate {
+    fn field(value: Option<Self>) -> Option<String> {
+        value.as_ref().map(Self::to_string)
+    }
+}
+
+impl Setting<Option<String>> for TenantHeader {
+    fn field(value: Option<Self>) -> Option<String> {
+        value.as_ref().map(Self::to_string)
+    }
+}
+
+impl FromWire<String> for QueueRate {
+    fn from_wire(text: String) -> Result<Self, Missing> {
+        text.parse().map_err(|_| "a valid rate")
+    }
+}
+
+impl FromWire<String> for TenantHeader {
+    fn from_wire(text: String) -> Result<Self, Missing> {
+        text.parse().map_err(|_| "a valid tenant header")
     }
 }
 
@@ -318,6 +391,7 @@ mod tests {
         ];
         let on = QueueBreaker::On { failures_percent: 50, outcomes_min: 7, window: secs(8), probe_after: secs(9) };
         let mut settings = QueueSettings::new().lease(secs(5)).attempts_max(3).on_expiry(OnExpiry::Drop);
+        settings = settings.rate("5/m:2".parse().unwrap()).tenant_header("customer".parse().unwrap()).concurrency(3);
         for (backoff, breaker) in backoffs.into_iter().zip([QueueBreaker::Off, on, on, on]) {
             settings = settings.backoff(backoff).breaker(breaker).order(QueueOrder::Key);
             assert_eq!(QueueSettings::from_wire(settings.into_wire()), Ok(settings));

@@ -133,7 +133,7 @@ async fn delayed_messages_come_when_they_are_due_and_can_be_moved_and_called_off
         group: super::client::GROUP.to_owned(),
         partition: 0,
         offset: 1,
-        deliver_at_ms: 0,
+        ..Default::default()
     };
     fixture.queues().reschedule(request).await.unwrap();
     assert_eq!(value(&worker.message().await), b"later");
@@ -142,6 +142,7 @@ async fn delayed_messages_come_when_they_are_due_and_can_be_moved_and_called_off
         group: super::client::GROUP.to_owned(),
         partition: 0,
         offset: 2,
+        ..Default::default()
     };
     fixture.queues().cancel(request.clone()).await.unwrap();
     assert_eq!(fixture.stats().await.delayed, 0);

@@ -30,7 +30,7 @@ impl Running {
         let (queues, group) = (self.handle.queues(), GroupId::new(group).unwrap());
         queues.create(&group, QueueConfig::default(), false).await.unwrap();
         for at in (0..self.handle.last_stable().get()).filter(|at| !kept.contains(at)) {
-            queues.ask(&group, Command::Cancel { offset: offset(at) }).await.unwrap();
+            queues.ask(&group, Command::Cancel { offset: offset(at), ends_lease: false }).await.unwrap();
         }
         until_applied(&self.handle).await;
     }

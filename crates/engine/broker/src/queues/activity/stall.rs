@@ -22,6 +22,8 @@ const LEASE_MIN: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(super) struct StallWatch {
     deliveries: u64,
+    /// True while a limit on rate or concurrency holds messages back. That is intended, and so never a stall.
+    pub(super) is_limited: bool,
     lease: Duration,
     obstacle: Option<(Obstacle, Instant)>,
     /// A scan is timed apart, because each new message needs one, and that does not end a stall.
@@ -36,8 +38,9 @@ impl StallWatch {
         if std::mem::replace(&mut self.deliveries, flow.deliveries) != flow.deliveries {
             (self.obstacle, self.scan) = (None, None);
         }
+        self.is_limited = matches!(flow.obstacle, Some(Obstacle::Limit(_)));
         match flow.obstacle {
-            None => (self.obstacle, self.scan) = (None, None),
+            None | Some(Obstacle::Limit(_)) => (self.obstacle, self.scan) = (None, None),
             Some(Obstacle::Unread(offset)) => self.scan = Some(lasting(self.scan, offset, now)),
             Some(obstacle) => (self.obstacle, self.scan) = (Some(lasting(self.obstacle, obstacle, now)), None),
         }
@@ -75,6 +78,7 @@ impl StallWatch {
             Obstacle::Unread(_) => (Cause::Unreadable, STALL_MIN),
             Obstacle::WindowFull => (Cause::WindowFull, leases(LEASES_AT_LIMIT)),
             Obstacle::InFlight => (Cause::InFlight, leases(LEASES_AT_LIMIT)),
+            Obstacle::Limit(_) => (Cause::InFlight, Duration::MAX),
             Obstacle::Workers => (Cause::Workers, leases(LEASES_OF_WORK)),
             Obstacle::Order => (Cause::Order, leases(LEASES_OF_WORK)),
         }
@@ -88,6 +92,8 @@ fn lasting<T: PartialEq>(before: Option<(T, Instant)>, state: T, now: Instant) -
 
 #[cfg(test)]
 mod tests {
+    use highwater_groups::queue::lease_table::Limit;
+
     use super::*;
     use crate::clock::Clock;
 
@@ -111,6 +117,11 @@ mod tests {
         assert_eq!(after(|second| (Obstacle::InFlight, second / 50), |_, _| ()), None);
         assert_eq!(after(|second| (unread(second), 0), |_, _| ()), None);
         assert_eq!(after(|_| (unread(7), 0), |_, _| ()), Some(Cause::Unreadable));
+    }
+
+    #[test]
+    fn a_queue_at_its_limit_is_no_stall() {
+        assert_eq!(after(|_| (Obstacle::Limit(Limit::Rate), 0), |watch, _| assert!(watch.is_limited)), None);
     }
 
     #[test]

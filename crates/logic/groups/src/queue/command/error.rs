@@ -33,6 +33,10 @@ pub enum MoveError {
     Busy,
     #[error("the message is done, or no longer in the log")]
     Done,
+    #[error("the message is done, because a worker has acked it first")]
+    Acked,
+    #[error("the message is cancelled already")]
+    Cancelled,
     #[error("the message is dead; redrive it, or drop it")]
     Dead,
     /// The log has not reached this offset.

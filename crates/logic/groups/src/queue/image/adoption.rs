@@ -49,7 +49,8 @@ impl QueuesImage {
         let mut records = Vec::new();
         for (group, theirs) in source.queues() {
             let ours = self.queue(group);
-            let created = ours.is_none().then_some(Change::Configured { config: theirs.config, start: Offset::ZERO });
+            let created =
+                ours.is_none().then_some(Change::Configured { config: Box::new(theirs.config), start: Offset::ZERO });
             let changes = created.into_iter().chain(theirs.retained_beyond(ours.unwrap_or(&none)));
             records.extend(changes.map(|change| QueueRecord { group: group.clone(), change }));
         }
@@ -102,6 +103,7 @@ impl Queue {
             handover: None,
             copies: self.copies.clone(),
             delays: self.delays.clone(),
+            tenant_limits: self.tenant_limits.clone(),
             ..*self
         }
     }
@@ -153,14 +155,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::queue::{DeathCause, MessageResult, QueueConfig, record};
+    use crate::queue::{DeathCause, MessageResult, record};
 
     fn change(kind: u8, number: u64) -> Change {
         let (offset, at) = (Offset::new(number).unwrap(), Timestamp::from_ms(number.cast_signed()));
         let ranges = vec![OffsetRange::new(offset, offset.saturating_add(2))];
         let result = MessageResult { value: Bytes::new(), content_type: String::new(), keep_ms: 1_000 };
         match kind {
-            0 | 1 => Change::Configured { config: QueueConfig::default(), start: Offset::ZERO },
+            0 | 1 => Change::Configured { config: Box::default(), start: Offset::ZERO },
             2 | 3 => Change::Acked { ranges },
             4 => Change::Died { offset, attempts: 1, cause: DeathCause::Rejected, at, attempt: None },
             5 => Change::Rescheduled { offset, deliver_at: at },

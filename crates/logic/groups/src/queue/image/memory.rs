@@ -3,14 +3,15 @@
 use super::{Queue, QueuesImage};
 use crate::queue::RangeSet;
 use crate::queue::amendment::Amendment;
-use crate::queue::memory::{QUEUE_BYTES, RECORD_BYTES, SPAN_BYTES};
+use crate::queue::memory::{QUEUE_BYTES, RECORD_BYTES, SPAN_BYTES, TENANT_LIMITS_BYTES};
 
 impl Queue {
     /// Returns the memory of all but the retained records.
     pub fn bytes(&self) -> usize {
         let copies: usize = self.copies.values().map(RangeSet::bytes).sum();
         let ranges = self.done.bytes() + self.endings.bytes() + self.priorities.bytes() + copies;
-        QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES
+        let tenants = self.tenant_limits.len() * TENANT_LIMITS_BYTES;
+        QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES + tenants
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_types::{Offset, OffsetRange, message, wire};
 
+use super::tenants::shared;
 use super::{Endings, Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
 use crate::queue::results;
@@ -21,7 +22,7 @@ message! {
     Queue {
         config = 2, start = 3, done = 4, entries = 5, pause = 6, acked = 7, dropped = 8, trimmed = 9, retained = 10,
         endings = 11, priorities = 12, handover = 13, copies = 14, delays = 15, mark = 16, deleted = 17,
-        delivered_below = 18,
+        delivered_below = 18, tenant_limits = 19 with shared,
     }.check()
 }
 

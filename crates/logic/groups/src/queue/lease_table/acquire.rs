@@ -21,6 +21,11 @@ impl LeaseTable {
         ready
     }
 
+    /// Returns about how many of them the limits on rate and concurrency let through now, and 0 only if they let none.
+    pub fn available_count(&self, queue: &Queue, context: &Context) -> usize {
+        self.ready_count().min(self.room_within_limits(View { queue, context })).min(self.tenants.room())
+    }
+
     /// Returns whether a worker would get a message now. The caller uses it to wake a waiting worker only when it gets
     /// one.
     pub fn has_message_for(&self, queue: &Queue, worker: &WorkerId, context: &Context) -> bool {
@@ -34,7 +39,7 @@ impl LeaseTable {
 
     fn has_message_with(&self, view: View<'_>, in_flight: usize) -> bool {
         let has_room = |((room, _), _): ((usize, Stall), Permit)| room > 0;
-        self.ready_count() > 0 && self.room(view, in_flight).is_ok_and(has_room)
+        self.ready_count() > 0 && !self.tenants.are_all_limited() && self.room(view, in_flight).is_ok_and(has_room)
     }
 
     /// Leases messages. This needs no record: it depends on committed state only, because messages with a record in
@@ -49,6 +54,7 @@ impl LeaseTable {
     ) {
         let (offsets, stall) = match &terms.claimed {
             Some(claimed) => (self.select_claimed(step, claimed.clone()), None),
+            None if terms.evicts && self.is_regulated(step.view) => (self.select_heads(max), None),
             None => self.select(step, worker, max, terms),
         };
         let view = step.view;
@@ -66,7 +72,7 @@ impl LeaseTable {
         step.answer_now(ticket, Answer::Acquire(Acquired { leases, stall }));
     }
 
-    /// Removes the next messages for a worker from their lanes.
+    /// Removes the next messages for a worker from the deliverable ones.
     fn select(
         &mut self,
         step: &mut Step<'_>,
@@ -88,7 +94,7 @@ impl LeaseTable {
         let (mut offsets, mut expired) = (Vec::new(), 0);
         // Expired messages are skipped. Their number is bounded; the next tick handles the rest at once.
         while offsets.len() < max.min(room) && expired < limits::TICK_EVENTS_MAX {
-            let Some(offset) = (if is_probe { self.take_probe() } else { self.take(view) }) else { break };
+            let Some(offset) = (if is_probe { self.next_probe() } else { self.next_in_order(view) }) else { break };
             let expires_at = self.slots.get(offset).and_then(Slot::expires_at);
             if expires_at.is_some_and(|at| self.life_left_ms(view, at, offset) == 0) {
                 self.expire(step, offset);
@@ -101,12 +107,10 @@ impl LeaseTable {
                 max = max.min(batch_max(asked, entry.attempts, view.config().attempts_max)).max(offsets.len());
             }
             if offsets.len() < max {
-                offsets.push(offset);
-            } else if let Some(slot) = self.slots.get(offset) {
-                self.ready.insert(slot);
+                self.admit(view, offset, &mut offsets);
             }
             if terms.batching == Batching::WithFollowers {
-                offsets.extend(self.followers(offset).take(max.min(room) - offsets.len()));
+                self.admit_followers(view, offset, max.min(room), &mut offsets);
             }
         }
         if let Some(offset) = offsets.first().filter(|_| is_probe) {
@@ -120,6 +124,33 @@ impl LeaseTable {
         (offsets, stall)
     }
 
+    /// Adds a message to the selected ones, and counts it against the limits.
+    fn admit(&mut self, view: View<'_>, offset: Offset, selected: &mut Vec<Offset>) {
+        if let Some(slot) = self.slots.get(offset) {
+            self.tenants.deliver(slot);
+        }
+        self.take_token(view);
+        selected.push(offset);
+    }
+
+    /// Does the same for the messages that wait for the key of one, until `max` are selected.
+    fn admit_followers(&mut self, view: View<'_>, offset: Offset, max: usize, selected: &mut Vec<Offset>) {
+        let followers: Vec<Offset> = self.followers(offset).take(max - selected.len()).collect();
+        for follower in followers {
+            if !self.slots.get(follower).is_some_and(|slot| self.tenants.has_room(slot.tenant)) {
+                return;
+            }
+            self.admit(view, follower, selected);
+        }
+    }
+
+    /// Counts a lease that is no new delivery, so that no limit applies to it.
+    pub(super) fn count_lease(&mut self, offset: Offset) {
+        if let Some(slot) = self.slots.get(offset) {
+            self.tenants.add_lease(slot.tenant);
+        }
+    }
+
     /// Returns how many messages a worker may get that has `in_flight` already, and which limit applies.
     fn room(&self, view: View<'_>, in_flight: usize) -> Result<((usize, Stall), Permit), Stall> {
         let config = view.config();
@@ -130,42 +161,37 @@ impl LeaseTable {
         let of_group = view.in_flight_max().saturating_sub(self.slots.leased());
         let of_worker = config.worker_in_flight_max.saturating_sub(in_flight);
         let room = if of_group <= of_worker { (of_group, Stall::GroupCap) } else { (of_worker, Stall::WorkerCap) };
-        Ok((room, permit))
+        let of_limits = self.room_within_limits(view);
+        Ok((if of_limits <= room.0 { (of_limits, Stall::Limited) } else { room }, permit))
     }
 
-    /// Removes the message that is next in order from its lane.
-    fn take(&mut self, view: View<'_>) -> Option<Offset> {
+    /// Returns the message that is next in order.
+    fn next_in_order(&mut self, view: View<'_>) -> Option<Offset> {
         let every = view.config().oldest_every;
         self.leased_since_oldest = self.leased_since_oldest.saturating_add(1);
         if every > 0 && self.leased_since_oldest >= every {
             self.leased_since_oldest = 0;
-            self.ready.take_oldest()
+            self.tenants.oldest()
         } else {
-            self.ready.take_next()
+            self.tenants.next()
         }
     }
 
-    /// Removes the next probe from its lane. Probes use up no attempts, so bad messages must not keep the queue paused:
+    /// Returns the next probe. Probes use up no attempts, so bad messages must not keep the queue paused:
     /// they go through the messages in turn, and every second one is the newest.
-    fn take_probe(&mut self) -> Option<Offset> {
-        let ready_from = |from: Offset| {
-            self.slots.range(OffsetRange::new(from, Offset::MAX)).filter(|slot| slot.state == State::Ready)
-        };
-        let slot = *match self.breaker.next_probe_from() {
+    fn next_probe(&mut self) -> Option<Offset> {
+        let from = self.breaker.next_probe_from();
+        let is_available = |slot: &&Slot| slot.state == State::Ready && self.tenants.has_room(slot.tenant);
+        let ready_from = |from: Offset| self.slots.range(OffsetRange::new(from, Offset::MAX)).filter(is_available);
+        let slot = match from {
             Some(from) => ready_from(from).next().or_else(|| ready_from(Offset::ZERO).next()),
             None => ready_from(Offset::ZERO).last(),
-        }?;
-        self.ready.remove(&slot);
-        Some(slot.offset)
+        };
+        slot.map(|slot| slot.offset)
     }
 
-    pub(super) fn lease(
-        &mut self,
-        view: View<'_>,
-        worker: &WorkerId,
-        offsets: &[Offset],
-        deadline: Moment,
-    ) -> Vec<Lease> {
+    /// Leases selected messages, which their tenants have counted already.
+    fn lease(&mut self, view: View<'_>, worker: &WorkerId, offsets: &[Offset], deadline: Moment) -> Vec<Lease> {
         if offsets.is_empty() {
             return Vec::new();
         }
@@ -203,8 +229,14 @@ impl LeaseTable {
 
     /// Returns why no message is deliverable.
     fn stall_reason(&self, view: View<'_>) -> Stall {
-        if self.next_scan(view.queue, view.context).is_some() {
+        let View { queue, context } = view;
+        let is_limited = self.tenants.are_all_limited() && self.ready_count() > 0;
+        let may_find_tenants =
+            || self.next_to_index(queue, context).is_some() || self.next_scan_ahead(queue, context).is_some();
+        if self.next_scan(queue, context).is_some() || is_limited && may_find_tenants() {
             Stall::Unscanned
+        } else if is_limited {
+            Stall::Limited
         } else if self.is_full(view) && (self.cursor < view.context.log_end || !self.rescans.is_empty()) {
             Stall::WindowFull
         } else {

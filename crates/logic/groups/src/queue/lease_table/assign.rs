@@ -9,7 +9,7 @@ use highwater_types::{Offset, OffsetRange, RecordId};
 use super::LeaseTable;
 use super::assignments::{Message, before};
 use super::settle::ActiveLease;
-use super::slots::{Slot, State};
+use super::slots::State;
 use super::step::{Step, View};
 use crate::queue::assignment::{Assigned, Assignee, Assignment, HandedAssignments, Reassigned};
 use crate::queue::erased::Erased;
@@ -81,6 +81,7 @@ impl LeaseTable {
         let worker = self.workers.add(&name.cloned().unwrap_or_else(WorkerId::unknown), 1, since);
         self.serial = Serial::new(self.serial.get() + 1);
         self.unindex(offset, State::Leased { serial: self.serial, worker, since, deadline: ASSIGNED });
+        self.count_lease(offset);
     }
 
     pub(super) fn assigned_lease(&self, offset: Offset) -> Option<ActiveLease> {
@@ -143,7 +144,7 @@ impl LeaseTable {
         }
         for Assigned { id, offset, assignee, idle_ms, deliveries, is_gone } in handed.messages.iter().cloned() {
             if !is_gone && !view.queue.is_done(offset) {
-                self.slots.insert(Slot::new(&crate::queue::Message::plain(offset)));
+                self.add_slot(&crate::queue::Message::plain(offset));
                 self.lease_for_ever(offset, assignee.as_ref(), view.now());
             }
             self.assignments.insert(id, Message { offset, assignee, delivered_at: ago(idle_ms), deliveries });

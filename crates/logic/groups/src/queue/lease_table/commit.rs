@@ -4,7 +4,7 @@ use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::keys::Keys;
-use super::scan::settings_of;
+use super::scan::Settings;
 use super::slots::State;
 use super::step::View;
 use crate::queue::command::Context;
@@ -82,11 +82,16 @@ impl LeaseTable {
                 if config.order != self.order {
                     self.reorder(view, config.order);
                 }
-                if settings_of(config) != self.scanned_with {
-                    self.scanned_with = settings_of(config);
+                let scanned_with = std::mem::replace(&mut self.scanned_with, Settings::of(config));
+                if scanned_with.tenant_header != config.tenant_header {
+                    self.forget_index();
+                }
+                if scanned_with != self.scanned_with {
                     self.scan_again(view);
                 }
+                self.apply_limits(view);
             }
+            Change::TenantsLimited { .. } => self.apply_limits(view),
             Change::Deleted => {}
         }
     }

@@ -17,7 +17,7 @@ use crate::queue::message::Message;
 use crate::queue::record::Change;
 
 impl LeaseTable {
-    /// Returns when [`LeaseTable::tick`] is due, or when a paused queue group may deliver a probe; `None` when nothing
+    /// Returns when [`LeaseTable::tick`] is due, or when a probe or a token allows a delivery; `None` when nothing
     /// is scheduled. A command may bring it forward. Times of the wall clock are converted by their distance from now.
     pub fn next_deadline(&self, queue: &Queue, context: &Context) -> Option<Moment> {
         let view = View { queue, context };
@@ -26,12 +26,13 @@ impl LeaseTable {
         let due = self.deadlines.first().map(|(due, _)| due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
         let dropping = self.has_surplus_dead(view).then_some(context.now);
-        [expiry, delay, due, probe, dropping].into_iter().flatten().min()
+        [expiry, delay, due, probe, dropping, self.next_token_at(view)].into_iter().flatten().min()
     }
 
     /// Handles a bounded number of the events that are due.
     pub(super) fn advance(&mut self, step: &mut Step<'_>) {
         let view = step.view;
+        self.advance_tenants(view);
         self.drop_surplus_dead(step);
         for _ in 0..limits::TICK_EVENTS_MAX {
             if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()) {

@@ -4,8 +4,8 @@
 
 use highwater_types::Offset;
 
-use super::LeaseTable;
 use super::step::View;
+use super::{LeaseTable, Limit};
 use crate::queue::command::Context;
 use crate::queue::image::Queue;
 use crate::queue::record::PausedBy;
@@ -18,6 +18,8 @@ pub enum Obstacle {
     Paused(PausedBy),
     /// The queue has reached its limit of messages in flight.
     InFlight,
+    /// The queue or its tenants have reached a limit on rate or concurrency, as an operator has intended.
+    Limit(Limit),
     /// The message is deliverable, and no worker has room for it.
     Workers,
     /// The log has to be read from this offset on.
@@ -55,6 +57,8 @@ impl LeaseTable {
             Some(Obstacle::Paused(pause.by))
         } else if view.is_dead_full() {
             Some(Obstacle::DeadFull)
+        } else if let Some(limit) = self.reached_limit(view) {
+            Some(Obstacle::Limit(limit))
         } else if ready > 0 {
             let is_at_limit = self.slots.leased() >= view.in_flight_max();
             Some(if is_at_limit { Obstacle::InFlight } else { Obstacle::Workers })

@@ -105,7 +105,7 @@ impl LeaseTable {
             left_ms: deadline.get().saturating_sub(now.get()),
             key: slot.key.map(KeyHash::get),
             priority: slot.priority.get().into(),
-            lane: slot.lane.into(),
+            tenant: self.tenants.id(slot.tenant).get(),
             expires_at: slot.expires_at(),
             is_from_source: slot.is_from_source,
         };
@@ -139,17 +139,17 @@ impl LeaseTable {
 
     fn restore(&mut self, now: Moment, worker: &WorkerId, lease: &HandedLease, passed_ms: u64) {
         let AckToken { offset, nonce, serial } = lease.token;
-        let slot = Slot::new(&Message {
+        let slot = self.add_slot(&Message {
             key: lease.key.map(KeyHash::new),
             priority: Priority::of_level(u8::try_from(lease.priority).unwrap_or(u8::MAX)),
-            tenant: Tenant::new(lease.lane),
+            tenant: Tenant::new(lease.tenant),
             expires_at: lease.expires_at,
             is_from_source: lease.is_from_source,
             ..Message::plain(offset)
         });
         let since = Moment::new(now.get().saturating_sub(lease.held_ms.saturating_add(passed_ms)));
         let (worker, deadline) = (self.workers.add(worker, 1, now), now.plus_ms(lease.left_ms - passed_ms));
-        self.slots.insert(slot);
+        self.tenants.add_lease(slot.tenant);
         self.slots.set(offset, State::Leased { serial, worker, since, deadline });
         self.deadlines.insert(deadline, offset);
         self.handed.nonces.insert(offset, nonce);

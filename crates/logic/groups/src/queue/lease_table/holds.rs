@@ -23,6 +23,7 @@ impl LeaseTable {
             let is_ready = self.slots.get(*offset).is_some_and(|slot| slot.state == State::Ready);
             if is_ready {
                 self.unindex(*offset, State::LOCKED);
+                self.count_lease(*offset);
             }
             is_ready
         });

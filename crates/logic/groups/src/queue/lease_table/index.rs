@@ -9,6 +9,7 @@ use crate::consumer::ids::Moment;
 use crate::queue::config::Order;
 use crate::queue::entry::{Entry, EntryState};
 use crate::queue::ids::KeyHash;
+use crate::queue::message::Message;
 
 impl LeaseTable {
     /// Returns the key that a message holds while it is in flight, according to the order of the queue.
@@ -18,6 +19,16 @@ impl LeaseTable {
             Order::Key => slot.key,
             Order::Partition => Some(KeyHash::PARTITION),
         }
+    }
+
+    /// Gives a message a locked slot unless it has one, and returns its slot. The caller places it.
+    pub(super) fn add_slot(&mut self, message: &Message) -> Slot {
+        if let Some(slot) = self.slots.get(message.offset) {
+            return *slot;
+        }
+        let slot = Slot::new(message, self.tenants.add_slot(message.tenant));
+        self.slots.insert(slot);
+        slot
     }
 
     /// Puts a message that is in no index into the right one. `deliver_at` comes from its headers; an entry in the
@@ -54,10 +65,8 @@ impl LeaseTable {
         } else {
             self.slots.set(offset, State::Ready);
             // Otherwise one key whose message always fails would keep all others waiting.
-            match view.config().is_fifo() && entry.is_some_and(|entry| entry.attempts > 0) {
-                true => self.ready.insert_last(&slot),
-                false => self.ready.insert(&slot),
-            }
+            let is_last = view.config().is_fifo() && entry.is_some_and(|entry| entry.attempts > 0);
+            self.tenants.add_ready(&slot, is_last);
         }
     }
 
@@ -78,7 +87,7 @@ impl LeaseTable {
     pub(super) fn unindex(&mut self, offset: Offset, state: State) {
         let Some(slot) = self.slots.get(offset).copied() else { return };
         match slot.state {
-            State::Ready => self.ready.remove(&slot),
+            State::Ready => self.tenants.remove_ready(&slot),
             State::Blocked => {
                 if let Some(key) = self.key_of(&slot) {
                     self.keys.stop_waiting(key, offset);
@@ -89,6 +98,8 @@ impl LeaseTable {
             State::Leased { worker, deadline, .. } => {
                 self.deadlines.remove(deadline, offset);
                 self.workers.release(worker, 1);
+                self.tenants.end_lease(slot.tenant);
+                self.evicted.remove(&offset);
                 self.handed.unconfirmed.remove(&offset);
             }
             State::Settling { .. } => {}
@@ -103,6 +114,7 @@ impl LeaseTable {
     pub(super) fn remove(&mut self, view: View<'_>, offset: Offset) {
         self.unindex(offset, State::LOCKED);
         if let Some(slot) = self.slots.remove(offset) {
+            self.tenants.remove_slot(slot.tenant);
             self.handed.nonces.remove(&offset);
             self.first_attempts.remove(&offset);
             self.breaker.released(offset, view.now());

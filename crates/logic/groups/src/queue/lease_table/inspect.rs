@@ -3,9 +3,9 @@
 use highwater_types::queue::settings::LEASE_MS_MAX;
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
-use super::LeaseTable;
 use super::slots::{Slot, State};
 use super::step::View;
+use super::{LeaseTable, Limit};
 use crate::queue::command::Context;
 use crate::queue::entry::{DeathCause, Ending, Entry, EntryState};
 use crate::queue::ids::{Priority, WorkerId};
@@ -80,6 +80,8 @@ pub struct Stats {
     pub trimmed: u64,
     /// `true` if the window is full.
     pub is_full: bool,
+    /// The limit that holds back the deliverable messages.
+    pub limit: Option<Limit>,
 }
 
 impl Stats {
@@ -135,6 +137,7 @@ impl LeaseTable {
             dropped,
             trimmed,
             is_full: self.is_full(View { queue, context }),
+            limit: self.reached_limit(View { queue, context }),
         }
     }
 

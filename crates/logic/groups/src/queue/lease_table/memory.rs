@@ -3,7 +3,7 @@
 use super::LeaseTable;
 use super::step::View;
 use crate::queue::memory::{LEASE_BYTES, SLOT_BYTES, WORKER_BYTES};
-use crate::queue::{Assignment, Attempt, Command, Reason, Supply, WorkerId, limits};
+use crate::queue::{Assignment, Attempt, Command, Reason, Supply, TenantLimits, WorkerId, limits};
 
 /// The longest reason, and the longest name of a worker, in an attempt for which there is no memory.
 const TEXT_BYTES_MAX: usize = 64;
@@ -56,12 +56,12 @@ impl LeaseTable {
         let leases = self.slots.leased().max(self.assignments.messages.len());
         let workers = self.workers.indexes.len() + self.assignments.assignees_count();
         let backlog = self.backlog.unscanned.bytes() + self.backlog.foreign.bytes();
-        let indexes = self.delays.bytes() + self.rescans.bytes() + backlog;
+        let indexes = self.delays.bytes() + self.rescans.bytes() + backlog + self.tenants.bytes();
         slots * SLOT_BYTES + leases * LEASE_BYTES + workers * WORKER_BYTES + indexes
     }
 
-    /// Returns whether a command has to be refused while the supply is exhausted, because it adds assignments or assignees,
-    /// which the window does not limit.
+    /// Returns whether a command has to be refused while the supply is exhausted, because it adds assignments, assignees
+    /// or limits of tenants, which the window does not limit.
     pub fn exceeds_allowance(&self, command: &Command) -> bool {
         let has_enough = self.assignments.messages.len() >= Supply::ALLOWANCE;
         let is_surplus = |name: &WorkerId| {
@@ -76,6 +76,7 @@ impl LeaseTable {
                 }
                 _ => false,
             },
+            Command::LimitTenants { changes } => changes.iter().any(|change| change.limits != TenantLimits::default()),
             _ => false,
         }
     }

@@ -11,12 +11,13 @@ use super::step::Step;
 use crate::consumer::ids::Ticket;
 use crate::queue::command::{Answer, MoveError, Moved, TooLarge};
 use crate::queue::config::QueueConfig;
-use crate::queue::entry::{DropCause, Entry, EntryState, TrimCause};
+use crate::queue::entry::{DropCause, Ending, Entry, EntryState, TrimCause};
 use crate::queue::ids::Reason;
 use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, Pause, PausedBy};
+use crate::queue::tenant_limits::{self, TenantChange};
 
 impl LeaseTable {
     pub(super) fn reschedule(&mut self, step: &mut Step<'_>, ticket: Ticket, offset: Offset, deliver_at: Timestamp) {
@@ -28,8 +29,18 @@ impl LeaseTable {
         step.answer(ticket, Answer::Move(locked));
     }
 
-    pub(super) fn cancel(&mut self, step: &mut Step<'_>, ticket: Ticket, offset: Offset) {
-        let locked = self.lock_unleased(step, offset, false);
+    pub(super) fn cancel(&mut self, step: &mut Step<'_>, ticket: Ticket, offset: Offset, ends_lease: bool) {
+        let state = self.slots.get(offset).map(|slot| slot.state);
+        let locked = match (step.view.queue.ending(offset), state) {
+            // The answer waits for the record of the ack.
+            (Some(Ending::Acked), _) | (None, Some(State::Settling { is_ack: true, .. })) => Err(MoveError::Acked),
+            (Some(Ending::Cancelled), _) => Err(MoveError::Cancelled),
+            (None, Some(State::Leased { .. })) if ends_lease => {
+                self.unindex(offset, State::LOCKED);
+                Ok(())
+            }
+            _ => self.lock_unleased(step, offset, false),
+        };
         if locked.is_ok() {
             let ranges = vec![OffsetRange::new(offset, offset.saturating_add(1))];
             step.record(Change::Dropped { cause: DropCause::Cancelled, ranges });
@@ -155,18 +166,29 @@ pub(super) fn configure(step: &mut Step<'_>, ticket: Ticket, config: QueueConfig
         return step.answer_now(ticket, Answer::Configure(checked));
     }
     let config = QueueConfig { creator: step.view.config().creator, ..config };
-    step.record(Change::Configured { config, start: step.view.queue.start() });
+    step.record(Change::Configured { config: Box::new(config), start: step.view.queue.start() });
     step.answer(ticket, Answer::Configure(Ok(())));
+}
+
+pub(super) fn limit_tenants(step: &mut Step<'_>, ticket: Ticket, changes: Vec<TenantChange>) {
+    let checked = tenant_limits::check(step.view.queue.tenant_limits(), &changes);
+    if checked.is_ok() {
+        step.record(Change::TenantsLimited { changes });
+    }
+    step.answer(ticket, Answer::LimitTenants(checked));
 }
 
 pub(super) fn restart(step: &mut Step<'_>, ticket: Ticket, start: Offset, delivered_below: Option<Offset>) {
     let config = *step.view.config();
     let created = match delivered_below {
         Some(end) => Queue::new(config, start).note_deliveries(end),
-        None => Change::Configured { config, start },
+        None => Change::Configured { config: Box::new(config), start },
     };
     step.record(Change::Deleted);
     change(step, ticket, created);
+    if let Some(limits) = step.view.queue.copy_of_tenant_limits() {
+        step.record(limits);
+    }
 }
 
 pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, Bytes)>) {

@@ -19,14 +19,16 @@ fn lowest(page: u64, bits: u64) -> Offset {
 }
 
 /// A set of offsets, which are ordered by a key first. No page is empty.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct OffsetSet<K>(BTreeMap<(K, u64), u64>);
 
-impl<K: Copy + Ord> OffsetSet<K> {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+impl<K> Default for OffsetSet<K> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
     }
+}
 
+impl<K: Copy + Ord> OffsetSet<K> {
     /// Returns whether the element is new.
     pub(super) fn insert(&mut self, key: K, offset: Offset) -> bool {
         let (page, bit) = split(offset);
@@ -47,6 +49,16 @@ impl<K: Copy + Ord> OffsetSet<K> {
 
     pub(super) fn first(&self) -> Option<(K, Offset)> {
         self.0.first_key_value().map(|((key, page), bits)| (*key, lowest(*page, *bits)))
+    }
+
+    /// Returns the first element with this key or a later one.
+    pub(super) fn first_from(&self, key: K) -> Option<(K, Offset)> {
+        match self.first() {
+            Some((first, _)) if first < key => {
+                self.0.range((key, 0)..).next().map(|((key, page), bits)| (*key, lowest(*page, *bits)))
+            }
+            first => first,
+        }
     }
 
     pub(super) fn offsets(&self) -> impl Iterator<Item = Offset> {
@@ -189,37 +201,38 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn the_set_agrees_with_a_tree(runs in runs()) {
-            let (mut set, mut model) = (OffsetSet::default(), BTreeSet::new());
-            for (adds, key, start, count) in runs {
-                for offset in (start..start + count).filter_map(Offset::new) {
-                    match adds {
-                        true => assert_eq!(set.insert(key, offset), model.insert((key, offset))),
-                        false => assert_eq!(set.remove(key, offset), model.remove(&(key, offset))),
+            #[test]
+            fn the_set_agrees_with_a_tree(runs in runs()) {
+                let (mut set, mut model) = (OffsetSet::default(), BTreeSet::new());
+                for (adds, key, start, count) in runs {
+                    for offset in (start..start + count).filter_map(Offset::new) {
+                        match adds {
+                            true => assert_eq!(set.insert(key, offset), model.insert((key, offset))),
+                            false => assert_eq!(set.remove(key, offset), model.remove(&(key, offset))),
+                        }
+                        assert_eq!(set.first(), model.first().copied());
+    assert_eq!(set.first_from(key), model.range((key, Offset::ZERO)..).next().copied());
                     }
-                    assert_eq!((set.first(), set.is_empty()), (model.first().copied(), model.is_empty()));
+                    assert!(set.offsets().eq(model.iter().map(|(_, offset)| *offset)));
                 }
-                assert!(set.offsets().eq(model.iter().map(|(_, offset)| *offset)));
             }
-        }
 
-        #[test]
-        fn the_map_agrees_with_a_tree(runs in runs()) {
-            let (mut map, mut model) = (OffsetMap::default(), BTreeSet::new());
-            for (adds, _, start, count) in runs {
-                let [from, to] = [start, start + count].map(|number| Offset::new(number).unwrap());
-                assert!(map.range(OffsetRange::new(from, to)).eq(model.range(from..to)));
-                for offset in (start..start + count).filter_map(Offset::new) {
-                    assert_eq!(map.get(offset), model.get(&offset));
-                    assert_eq!(map.get_mut(offset).as_deref(), model.get(&offset));
-                    match adds {
-                        true => assert_eq!(map.insert(offset, offset), model.insert(offset)),
-                        false => assert_eq!(map.remove(offset), model.take(&offset)),
+            #[test]
+            fn the_map_agrees_with_a_tree(runs in runs()) {
+                let (mut map, mut model) = (OffsetMap::default(), BTreeSet::new());
+                for (adds, _, start, count) in runs {
+                    let [from, to] = [start, start + count].map(|number| Offset::new(number).unwrap());
+                    assert!(map.range(OffsetRange::new(from, to)).eq(model.range(from..to)));
+                    for offset in (start..start + count).filter_map(Offset::new) {
+                        assert_eq!(map.get(offset), model.get(&offset));
+                        assert_eq!(map.get_mut(offset).as_deref(), model.get(&offset));
+                        match adds {
+                            true => assert_eq!(map.insert(offset, offset), model.insert(offset)),
+                            false => assert_eq!(map.remove(offset), model.take(&offset)),
+                        }
                     }
+                    assert!(map.range(OffsetRange::new(Offset::ZERO, Offset::MAX)).eq(&model));
                 }
-                assert!(map.range(OffsetRange::new(Offset::ZERO, Offset::MAX)).eq(&model));
             }
         }
-    }
 }

@@ -41,6 +41,7 @@ impl LeaseTable {
             self.delays.remove(range);
         }
         // Keeps the messages that are not scanned from being delivered while the record is in flight.
+        self.pass_tenants(OffsetRange::new(self.cursor.min(end), end));
         self.cursor = self.cursor.max(end);
         let messages = usize::try_from(self.count_messages(queue, &waiting, holes));
         let absent: Vec<OffsetRange> = holes.empty_ranges().flat_map(|empty| waiting.take(empty)).collect();

@@ -1,9 +1,9 @@
 //! Scanning: selects the part of the log to read next, and takes the messages found there.
 
+use highwater_types::queue::TenantHeader;
 use highwater_types::{Holes, Offset, OffsetRange};
 
 use super::LeaseTable;
-use super::slots::Slot;
 use super::step::{Step, View};
 use crate::queue::command::{Context, Decision};
 use crate::queue::config::QueueConfig;
@@ -51,7 +51,9 @@ impl LeaseTable {
     /// Returns how many messages of a round may be scanned now. They may exceed the look-ahead, so that an urgent one does not
     /// wait for a backlog.
     fn round_limit(&self, view: View<'_>, start: Offset) -> usize {
-        let ready = if start < self.claimed_end { 0 } else { self.ready_count() };
+        // The due messages of a tenant at its limit must not keep those of others on disk.
+        let is_awaited = start < self.claimed_end || self.tenants.has_limits();
+        let ready = if is_awaited { 0 } else { self.slots.ready_in_order() };
         let has_enough = ready > view.look_ahead() + view.delayed_slots_max();
         if has_enough || view.is_dead_full() || self.next_expired(view).is_some() {
             return 0;
@@ -70,7 +72,7 @@ impl LeaseTable {
     /// it, and stops at the limit of the window.
     pub(super) fn scan_limit(&self, view: View<'_>) -> usize {
         let look_ahead = view.look_ahead();
-        let ready = if self.cursor < self.claimed_end { 0 } else { self.ready_count() };
+        let ready = if self.is_cursor_awaited() { 0 } else { self.slots.ready_in_order() };
         // At the limit of dead messages nothing is delivered, and scanning could find unreadable messages, which are
         // dead too.
         if ready.saturating_mul(2) > look_ahead || view.is_dead_full() || self.is_full(view) {
@@ -108,6 +110,9 @@ impl LeaseTable {
         for unreadable in scan.unreadable.iter().filter(|unreadable| is_accepted(unreadable.offset)) {
             self.reject_unreadable(&mut step, unreadable);
         }
+        if is_next {
+            self.pass_tenants(OffsetRange::new(next, end));
+        }
         self.review_round(step.view);
         // Rounds and the cursor take turns.
         for _ in 0..if is_next { limits::SCAN_OFFSETS_MAX } else { 0 } {
@@ -137,8 +142,7 @@ impl LeaseTable {
         if !is_locked && until.is_some_and(|until| self.leave_on_disk(view, message, until, bytes)) {
             return;
         }
-        let slot = Slot::new(&Message { expires_at, ..*message });
-        self.slots.insert(slot);
+        let slot = self.add_slot(&Message { expires_at, ..*message });
         match until {
             // A message with a record in flight is placed when that record is committed.
             _ if is_locked => {}
@@ -224,7 +228,20 @@ fn absent(queue: &Queue, scan: &Scan, ranges: &[OffsetRange]) -> Vec<OffsetRange
     ranges.iter().flat_map(|range| present.missing(*range)).flat_map(|range| queue.unfinished(range)).collect()
 }
 
-/// Returns the settings on which the result of a scan depends.
-pub(super) fn settings_of(config: &QueueConfig) -> (bool, Option<u64>) {
-    (config.reads_uncommitted(), config.ttl_ms)
+/// The settings on which the result of a scan depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Settings {
+    reads_uncommitted: bool,
+    ttl_ms: Option<u64>,
+    pub(super) tenant_header: TenantHeader,
+}
+
+impl Settings {
+    pub(super) fn of(config: &QueueConfig) -> Self {
+        Self {
+            reads_uncommitted: config.reads_uncommitted(),
+            ttl_ms: config.ttl_ms,
+            tenant_header: config.tenant_header,
+        }
+    }
 }

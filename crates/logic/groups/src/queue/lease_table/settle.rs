@@ -102,7 +102,10 @@ impl LeaseTable {
             }
             Outcome::Requeue => Ok(self.requeue(step, offset)),
             Outcome::Postpone { backoff, failure } => Ok(self.postpone(step, lease, backoff, failure)),
-            Outcome::Unsent => Ok(self.release(step, offset, 0)),
+            Outcome::Unsent => {
+                self.give_tokens_back(step.view, &lease.slot);
+                Ok(self.release(step, offset, 0))
+            }
             Outcome::Vanished | Outcome::Cancel => {
                 let cause = if outcome == Outcome::Cancel { DropCause::Cancelled } else { DropCause::Absent };
                 self.lock(lease, false, Moment::default());

@@ -11,6 +11,7 @@ use crate::consumer::ids::Moment;
 use crate::queue::ids::{KeyHash, Priority, Serial};
 
 pub(super) type WorkerIndex = u32;
+pub(super) type TenantIndex = u32;
 
 /// The state of a scanned message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,11 +71,13 @@ pub(super) struct Slot {
     /// [`Slot::NEVER`] when it does not expire; an `Option` would take 8 more bytes.
     expires_at: Timestamp,
     pub(super) state: State,
-    pub(super) lane: u16,
+    pub(super) tenant: TenantIndex,
     pub(super) priority: Priority,
     /// The number of consecutive releases.
     releases: u8,
     pub(super) is_from_source: bool,
+    /// True if it was scanned ahead for its tenant, until the cursor passes it.
+    pub(super) is_ahead: bool,
 }
 
 const _: () = assert!(size_of::<Slot>() == 64);
@@ -83,16 +86,17 @@ impl Slot {
     const NEVER: Timestamp = Timestamp::from_ms(i64::MAX);
 
     /// Creates a locked slot; the caller places it.
-    pub(super) fn new(message: &crate::queue::message::Message) -> Self {
+    pub(super) fn new(message: &crate::queue::message::Message, tenant: TenantIndex) -> Self {
         Self {
             offset: message.offset,
             key: message.key,
             expires_at: message.expires_at.unwrap_or(Self::NEVER),
             state: State::LOCKED,
-            lane: message.tenant.lane(),
+            tenant,
             priority: message.priority,
             releases: 0,
             is_from_source: message.is_from_source,
+            is_ahead: false,
         }
     }
 
@@ -109,6 +113,8 @@ impl Slot {
 pub(super) struct Slots {
     by_offset: OffsetMap<Slot>,
     pub(super) counts: Counts,
+    /// The number of ready slots that are ahead.
+    ready_ahead: usize,
 }
 
 impl Slots {
@@ -119,6 +125,20 @@ impl Slots {
     pub(super) fn leased(&self) -> usize {
         let [_, _, _, _, leased, _] = self.counts;
         leased
+    }
+
+    /// Returns the number of ready slots that count against the look-ahead.
+    pub(super) fn ready_in_order(&self) -> usize {
+        let [ready, ..] = self.counts;
+        ready - self.ready_ahead
+    }
+
+    pub(super) fn mark_ahead(&mut self, offset: Offset, is_ahead: bool) {
+        let Some(slot) = self.by_offset.get_mut(offset) else { return };
+        let was_ahead = std::mem::replace(&mut slot.is_ahead, is_ahead);
+        let state = slot.state;
+        self.count(state, was_ahead, false);
+        self.count(state, is_ahead, true);
     }
 
     pub(super) fn get(&self, offset: Offset) -> Option<&Slot> {
@@ -152,20 +172,21 @@ impl Slots {
     pub(super) fn set(&mut self, offset: Offset, state: State) {
         let Some(slot) = self.by_offset.get_mut(offset) else { return };
         let was = std::mem::replace(&mut slot.state, state);
-        self.count(was, false);
-        self.count(state, true);
+        let is_ahead = slot.is_ahead;
+        self.count(was, is_ahead, false);
+        self.count(state, is_ahead, true);
     }
 
     /// Adds a message unless it has a slot already.
     pub(super) fn insert(&mut self, slot: Slot) {
         if self.by_offset.insert(slot.offset, slot) {
-            self.count(slot.state, true);
+            self.count(slot.state, slot.is_ahead, true);
         }
     }
 
     pub(super) fn remove(&mut self, offset: Offset) -> Option<Slot> {
         let slot = self.by_offset.remove(offset)?;
-        self.count(slot.state, false);
+        self.count(slot.state, slot.is_ahead, false);
         Some(slot)
     }
 
@@ -173,7 +194,10 @@ impl Slots {
         self.by_offset.range(range)
     }
 
-    fn count(&mut self, state: State, is_more: bool) {
+    fn count(&mut self, state: State, is_ahead: bool, is_more: bool) {
+        if is_ahead && state == State::Ready {
+            self.ready_ahead = if is_more { self.ready_ahead + 1 } else { self.ready_ahead - 1 };
+        }
         if let Some(count) = self.counts.get_mut(state.kind()) {
             *count = if is_more { *count + 1 } else { *count - 1 };
         }

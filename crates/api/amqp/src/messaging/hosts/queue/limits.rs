@@ -103,7 +103,7 @@ impl QueueHost<'_> {
             Some(_) => Outcome::Reject { reason: Reason::new(OVER_LENGTH) },
             None => Outcome::Cancel,
         };
-        let leases = self.store.queue.take(count, &Terms::held(), &mut ()).await?.leases;
+        let leases = self.store.queue.take(count, &Terms { evicts: true, ..Terms::held() }, &mut ()).await?.leases;
         let mut unsent = Vec::new();
         for lease in &leases {
             if length.exceeds(options) {

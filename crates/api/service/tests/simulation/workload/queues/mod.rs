@@ -64,6 +64,8 @@ impl KnownQueues {
             backoff,
             order,
             look_ahead: 64,
+            rate: "2000/s".parse().unwrap(),
+            tenant_concurrency: 40,
             breaker: None,
             ..QueueConfig::default()
         };

@@ -73,7 +73,7 @@ impl Operator {
                 let settings = translation::settings(&config);
                 self.clients.history.note(Kind::QueueMade { queue, settings });
             }
-            let request = Request::MakeQueue { topic: name, partition: 0, group, config };
+            let request = Request::MakeQueue { topic: name, partition: 0, group, config: Box::new(config) };
             if matches!(self.leaders.send(Some(topic.partition(0)), request).await, Some(Response::Done)) {
                 self.made.insert(queue);
             }
@@ -102,7 +102,7 @@ impl Operator {
                 let at = state.first_open + self.dice.between(0..=30);
                 let offset = Offset::new(at).unwrap();
                 if self.dice.percent(30) {
-                    self.ask(topic, Operation::Cancel(at), Command::Cancel { offset }).await;
+                    self.ask(topic, Operation::Cancel(at), Command::Cancel { offset, ends_lease: false }).await;
                 } else {
                     let ahead_ms = i64::try_from(now() + self.dice.between(0..=2_000)).unwrap();
                     let deliver_at = Timestamp::from_ms(START_MS + ahead_ms);

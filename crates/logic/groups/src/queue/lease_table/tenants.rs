@@ -1,0 +1,333 @@
+//! The tenants that have messages: whose turn it is, and which of them are at their limits.
+//!
+//! Owns: the deliverable messages; for each tenant its counts, its token bucket and where its backlog lies.
+//!
+//! Invariants:
+//! - A higher priority goes first. Within a priority, the tenant with the fewest leases does, and among those the one that
+//!   has waited longest.
+//! - The messages without a tenant count as one tenant. While there is no other and no limit, no line is kept.
+//! - Only [`Tenants::review`] changes the places of a tenant in the indexes, and every change of a tenant ends with it.
+//! - A tenant is forgotten when it has no messages, and its bucket is full.
+
+mod backlog;
+mod limits;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use highwater_types::{Offset, OffsetRange};
+
+use super::bucket::Bucket;
+use super::ready::ReadyMessages;
+use super::slots::{Slot, TenantIndex};
+use super::step::View;
+use crate::queue::limits::TICK_EVENTS_MAX;
+use crate::queue::memory::{RUN_BYTES, TENANT_BYTES};
+use crate::queue::{Moment, Priority, Tenant};
+use limits::Rules;
+
+/// The index of [`Tenant::NONE`], which is never forgotten.
+const UNNAMED: TenantIndex = 0;
+/// The most tenants whose messages are counted in order to wake workers. The next step wakes further ones.
+const COUNTED_MAX: usize = 256;
+
+/// The place of a tenant in the line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    priority: Reverse<Priority>,
+    leased: u32,
+    turn: u64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    id: Tenant,
+    slots: u32,
+    ready: u32,
+    leased: u32,
+    /// The number of messages that have left the deliverable ones so far.
+    left: u64,
+    /// The value of [`Tenants::turns`] at its last delivery, or at its arrival.
+    turn: u64,
+    bucket: Bucket,
+    /// The ranges beyond the cursor that may hold messages of it without a slot, in order.
+    runs: VecDeque<OffsetRange>,
+    /// True from when half of its share of the look-ahead is used up until that is filled again.
+    is_short: bool,
+    // Its keys in the three indexes.
+    place: Option<Place>,
+    timer: Option<Moment>,
+    wants_from: Option<Offset>,
+}
+
+#[derive(Debug)]
+pub(super) struct Tenants {
+    states: Vec<State>,
+    free: Vec<TenantIndex>,
+    /// All but [`UNNAMED`].
+    named: BTreeMap<Tenant, TenantIndex>,
+    /// True once any message has had a tenant.
+    has_seen_named: bool,
+    ready: ReadyMessages,
+    /// The tenants that have a deliverable message, and are below their limits.
+    line: BTreeSet<(Place, TenantIndex)>,
+    /// The tenants that wait for a token, or for a full bucket in order to be forgotten.
+    timers: BTreeSet<(Moment, TenantIndex)>,
+    /// The tenants that are short of deliverable messages, by the start of their backlog.
+    wanting: BTreeSet<(Offset, TenantIndex)>,
+    turns: u64,
+    runs: usize,
+    rules: Rules,
+    /// The latest time at which the bucket of an unknown tenant may have been empty.
+    emptied_at: Option<Moment>,
+    // These are as the last step saw them.
+    now: Moment,
+    look_ahead: usize,
+    entries_max: usize,
+}
+
+impl Tenants {
+    pub(super) fn new(view: View<'_>) -> Self {
+        Self {
+            states: vec![State::default()],
+            free: Vec::new(),
+            named: BTreeMap::new(),
+            has_seen_named: false,
+            ready: ReadyMessages::default(),
+            line: BTreeSet::new(),
+            timers: BTreeSet::new(),
+            wanting: BTreeSet::new(),
+            turns: 0,
+            runs: 0,
+            rules: Rules::of(view.queue),
+            emptied_at: None,
+            now: view.now(),
+            look_ahead: view.look_ahead(),
+            entries_max: view.entries_max(),
+        }
+    }
+
+    /// Moves on to the time of a step, and reviews a bounded number of the tenants whose timers are due.
+    pub(super) fn advance(&mut self, view: View<'_>) {
+        self.now = view.now();
+        self.look_ahead = view.look_ahead();
+        self.entries_max = view.entries_max();
+        for _ in 0..TICK_EVENTS_MAX {
+            let Some(&(_, index)) = self.timers.first().filter(|(due, _)| *due <= self.now) else { break };
+            self.reindex(index);
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Moment> {
+        self.timers.first().map(|(due, _)| *due)
+    }
+
+    /// Returns the number of tenants that are tracked, without the messages that have none.
+    pub(super) fn count(&self) -> usize {
+        self.named.len()
+    }
+
+    pub(super) const fn has_seen_named(&self) -> bool {
+        self.has_seen_named
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.named.len() * TENANT_BYTES + self.runs * RUN_BYTES
+    }
+
+    pub(super) const fn ready(&self) -> &ReadyMessages {
+        &self.ready
+    }
+
+    pub(super) fn id(&self, index: TenantIndex) -> Tenant {
+        self.state(index).map_or(Tenant::NONE, |state| state.id)
+    }
+
+    /// Counts a new slot of a tenant, and returns its index.
+    pub(super) fn add_slot(&mut self, id: Tenant) -> TenantIndex {
+        let index = self.find_or_add(id);
+        self.change(index, |state| state.slots += 1);
+        index
+    }
+
+    pub(super) fn remove_slot(&mut self, index: TenantIndex) {
+        self.change(index, |state| state.slots -= 1);
+    }
+
+    /// Makes a message deliverable. With `is_last`, it goes behind those that its tenant has now, whatever its offset.
+    pub(super) fn add_ready(&mut self, slot: &Slot, is_last: bool) {
+        let turn = self.state(slot.tenant).filter(|_| is_last).map(|state| state.left + u64::from(state.ready));
+        self.ready.insert(slot, turn);
+        self.change(slot.tenant, |state| state.ready += 1);
+    }
+
+    pub(super) fn remove_ready(&mut self, slot: &Slot) {
+        if self.ready.remove(slot) {
+            self.change(slot.tenant, State::count_departure);
+        }
+    }
+
+    /// Counts a message that is selected for a worker, which takes the tenant's turn and one of its tokens.
+    pub(super) fn deliver(&mut self, slot: &Slot) {
+        let was_ready = self.ready.remove(slot);
+        self.turns += 1;
+        let turn = self.turns;
+        self.take_token(slot.tenant);
+        self.change(slot.tenant, |state| {
+            if was_ready {
+                state.count_departure();
+            }
+            state.leased += 1;
+            state.turn = turn;
+        });
+    }
+
+    /// Counts a lease that is no new delivery.
+    pub(super) fn add_lease(&mut self, index: TenantIndex) {
+        self.change(index, |state| state.leased += 1);
+    }
+
+    pub(super) fn end_lease(&mut self, index: TenantIndex) {
+        self.change(index, |state| state.leased -= 1);
+    }
+
+    /// Returns the message that is next in order.
+    pub(super) fn next(&self) -> Option<Offset> {
+        let index = if self.is_plain() { UNNAMED } else { self.line.first()?.1 };
+        self.ready.next(index, self.state(index)?.left).map(|(_, offset)| offset)
+    }
+
+    /// Returns the oldest message of the tenants that are next in each priority, so that no priority starves.
+    pub(super) fn oldest(&self) -> Option<Offset> {
+        let oldest_of = |index: TenantIndex| self.ready.oldest(index, self.state(index)?.left);
+        if self.is_plain() {
+            return oldest_of(UNNAMED);
+        }
+        let first_below = |(place, _): &&(Place, TenantIndex)| {
+            let priority = Reverse(Priority::of_level(place.priority.0.get().checked_sub(1)?));
+            self.line.range((Place { priority, leased: 0, turn: 0 }, UNNAMED)..).next()
+        };
+        std::iter::successors(self.line.first(), first_below).filter_map(|(_, index)| oldest_of(*index)).min()
+    }
+
+    /// Returns whether the limits of the tenants let no deliverable message through.
+    pub(super) fn are_all_limited(&self) -> bool {
+        self.rules.has_limits() && !self.is_plain() && self.line.is_empty()
+    }
+
+    /// Returns about how many messages the limits of the tenants let through, and 0 only if they let none.
+    pub(super) fn room(&self) -> usize {
+        if !self.rules.has_limits() || self.is_plain() {
+            return usize::MAX;
+        }
+        let states = self.line.iter().take(COUNTED_MAX).filter_map(|(_, index)| self.state(*index));
+        states.map(|state| self.room_of(state).min(state.ready as usize)).sum()
+    }
+
+    /// Returns whether all messages belong to one tenant without limits.
+    pub(super) fn is_plain(&self) -> bool {
+        self.named.is_empty() && !self.rules.limits_all()
+    }
+
+    fn state(&self, index: TenantIndex) -> Option<&State> {
+        self.states.get(index as usize)
+    }
+
+    fn find(&self, id: Tenant) -> Option<TenantIndex> {
+        if id == Tenant::NONE { Some(UNNAMED) } else { self.named.get(&id).copied() }
+    }
+
+    /// The caller gives a new tenant a slot or a run, and reviews it.
+    fn find_or_add(&mut self, id: Tenant) -> TenantIndex {
+        if let Some(index) = self.find(id) {
+            return index;
+        }
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.states.push(State::default());
+            TenantIndex::try_from(self.states.len() - 1).unwrap_or(TenantIndex::MAX)
+        });
+        self.turns += 1;
+        let new = State { id, turn: self.turns, bucket: self.bucket_of_unknown(id), ..State::default() };
+        if let Some(state) = self.states.get_mut(index as usize) {
+            *state = new;
+        }
+        self.named.insert(id, index);
+        self.has_seen_named = true;
+        if self.named.len() == 1 {
+            self.reindex(UNNAMED);
+        }
+        index
+    }
+
+    fn change(&mut self, index: TenantIndex, change: impl FnOnce(&mut State)) {
+        if let Some(state) = self.states.get_mut(index as usize) {
+            change(state);
+        }
+        self.review(index);
+    }
+
+    /// Updates the indexes after a change of a tenant.
+    fn review(&mut self, index: TenantIndex) {
+        if !self.is_plain() {
+            self.reindex(index);
+        }
+    }
+
+    fn reindex(&mut self, index: TenantIndex) {
+        let Some(state) = self.state(index) else { return };
+        let is_unused = index != UNNAMED && state.slots == 0 && state.runs.is_empty();
+        let timer = if is_unused { self.end_of_memory(state) } else { self.next_token_at(state) };
+        let next = if state.ready > 0 && self.room_of(state) > 0 { self.ready.next(index, state.left) } else { None };
+        let place =
+            next.map(|(priority, _)| Place { priority: Reverse(priority), leased: state.leased, turn: state.turn });
+        let is_short = self.is_short(state);
+        let wants_from = state.runs.front().filter(|_| is_short).map(|run| run.start);
+
+        let Some(state) = self.states.get_mut(index as usize) else { return };
+        state.is_short = is_short;
+        move_in(&mut self.line, index, &mut state.place, place);
+        move_in(&mut self.timers, index, &mut state.timer, timer);
+        move_in(&mut self.wanting, index, &mut state.wants_from, wants_from);
+        if is_unused && timer.is_none() {
+            self.forget(index);
+        }
+    }
+
+    fn forget(&mut self, index: TenantIndex) {
+        let Some(state) = self.states.get_mut(index as usize).map(std::mem::take) else { return };
+        // There was no room to remember its bucket, so it must not come back with a full one.
+        if state.bucket.full_at(self.now).is_some() {
+            self.emptied_at = Some(self.now);
+        }
+        self.named.remove(&state.id);
+        self.free.push(index);
+        if self.named.is_empty() {
+            self.free = Vec::new();
+            self.states.truncate(1);
+            self.states.shrink_to(COUNTED_MAX);
+        }
+    }
+}
+
+impl State {
+    const fn count_departure(&mut self) {
+        self.ready -= 1;
+        self.left += 1;
+    }
+}
+
+/// Moves a tenant within an index, into it, or out of it.
+fn move_in<K: Copy + Ord>(
+    set: &mut BTreeSet<(K, TenantIndex)>,
+    index: TenantIndex,
+    key: &mut Option<K>,
+    to: Option<K>,
+) {
+    if *key == to {
+        return;
+    }
+    if let Some(from) = std::mem::replace(key, to) {
+        set.remove(&(from, index));
+    }
+    set.extend(to.map(|to| (to, index)));
+}
