@@ -56,6 +56,14 @@ fn claim(worker: u8, number: u64) -> Assignment {
 }
 
 #[test]
+fn a_cancelled_message_cannot_be_claimed() {
+    let mut leader = with_messages();
+    assert_eq!([take(&mut leader, 0), take(&mut leader, 0)], [Some(0), Some(1)]);
+    assert_eq!(leader.ask(Command::Cancel { offset: offset(0), ends_lease: true }), Answer::Move(Ok(())));
+    assert_eq!(leader.leases().assigned_span(), (1, Some((id(1), id(1)))));
+}
+
+#[test]
 fn without_memory_known_assignees_may_still_claim_and_ack() {
     let mut leader = with_messages();
     leader.log_end = 100;

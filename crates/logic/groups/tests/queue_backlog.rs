@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use highwater_groups::queue::{Answer, Command, Message, Order, Outcome, Priority, QueueConfig, Scan, WorkerId};
-use highwater_groups::queue::{KeyHash, Stats, Tenant};
+use highwater_groups::queue::{KeyHash, Stats, Tenant, TenantChange, TenantLimits};
 use highwater_types::{Holes, OffsetRange};
 use proptest::prelude::*;
 
@@ -119,6 +119,22 @@ fn many_tenants_take_turns_and_are_forgotten_however_their_messages_lie() {
         assert_eq!(backlog.work(), None);
         assert!(!backlog.leader.leases().has_tenants());
         assert!(backlog.read.get() < 200 * TENANTS, "{} offsets were read", backlog.read.get());
+    }
+}
+
+#[test]
+fn a_window_that_holds_up_a_tenant_without_limits_is_reported_as_full() {
+    let config = QueueConfig { look_ahead: 100, entries_max: 2_000, ..QueueConfig::default() };
+    let named = |at: u64| Message { tenant: Tenant::named(&[b'a' + at as u8 % 2]), ..Message::plain(offset(at)) };
+    for (count, is_full) in [(1_000, false), (8_000, true)] {
+        let mut backlog = Backlog::new(config, 0, named);
+        let limits = TenantLimits { rate: "1/d".parse().ok(), concurrency: None };
+        let changes = vec![TenantChange { tenant: "a".to_owned(), resets: false, limits }];
+        backlog.leader.ask(Command::LimitTenants { changes });
+        backlog.leader.log_end = count;
+        while backlog.work().is_some() {}
+        let stats = backlog.stats();
+        assert_eq!((stats.is_full, stats.limit.is_some()), (is_full, !is_full));
     }
 }
 

@@ -21,7 +21,7 @@ impl From<SettleError> for ApiError {
     fn from(error: SettleError) -> Self {
         let code = match error {
             SettleError::Stale | SettleError::Foreign => ErrorCode::LeaseLost,
-            SettleError::Done | SettleError::Dead => ErrorCode::MessageSettled,
+            SettleError::Done | SettleError::Cancelled | SettleError::Dead => ErrorCode::MessageSettled,
             SettleError::TooLong { .. } => ErrorCode::InvalidRequest,
         };
         Self::new(code, error.to_string())

@@ -194,7 +194,7 @@ impl Leader<'_> {
         let verdict = |result| match result {
             Ok(_) => Verdict::Done,
             Err(SettleError::Stale | SettleError::Foreign) => Verdict::NotInFlight,
-            Err(SettleError::Done | SettleError::Dead) => Verdict::Gone,
+            Err(SettleError::Done | SettleError::Cancelled | SettleError::Dead) => Verdict::Gone,
             Err(SettleError::TooLong { .. }) => Verdict::TooLong,
         };
         let results = self

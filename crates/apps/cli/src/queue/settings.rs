@@ -216,7 +216,8 @@ impl Kind for QueueRate {
 
 impl Kind for TenantHeader {
     const VALUE_NAME: &'static str = "NAME";
-    const FORMS: &'static str = "; default is the header tenant of a record, and SQS's MessageGroupId";
+    const FORMS: &'static str =
+        "; default is the header tenant of a record, and MessageGroupId in a standard SQS queue";
 
     fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
         arg.value_parser(str::parse::<Self>)

@@ -11,6 +11,8 @@ pub enum SettleError {
     Foreign,
     #[error("the message is done")]
     Done,
+    #[error("the message was cancelled")]
+    Cancelled,
     #[error("the message is dead; redrive it, or drop it")]
     Dead,
     /// The lease would exceed its maximum length.

@@ -90,6 +90,14 @@ impl LeaseTable {
         Some(ActiveLease { slot, serial, since })
     }
 
+    /// Ends the assignment of a message, if it has one, so that no other assignee can claim it.
+    pub(super) fn end_assignment(&mut self, offset: Offset) {
+        let found = self.assignments.messages.iter().find(|(_, message)| message.offset == offset);
+        if let Some(id) = found.map(|(id, _)| *id) {
+            self.assignments.remove(id);
+        }
+    }
+
     fn ack_assigned(&mut self, step: &mut Step<'_>, id: RecordId) -> bool {
         let Some(message) = self.assignments.remove(id) else { return false };
         if let Some(lease) = self.assigned_lease(message.offset) {

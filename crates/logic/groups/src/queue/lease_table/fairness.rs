@@ -20,8 +20,7 @@ impl LeaseTable {
 
     /// Returns the part of the log to scan for tenants that are short of deliverable messages.
     pub(super) fn next_scan_for_tenants(&self, view: View<'_>) -> Option<OffsetRange> {
-        // Messages that are done out of order take room in the window. The rest is left to urgent messages.
-        let room = view.entries_max() * 3 / 4;
+        let room = room_for_tenants(view);
         if self.order != Order::None || !self.tenants.is_any_wanting() || self.weight(view) >= room {
             return None;
         }
@@ -29,6 +28,19 @@ impl LeaseTable {
         let wanted = self.tenants.next_scan(self.backlog.swept_to, floor)?;
         let end = wanted.end.min(wanted.start.saturating_add((room - self.weight(view)) as u64));
         (floor < self.backlog.unscanned.end()).then_some(OffsetRange::new(wanted.start, end))
+    }
+
+    /// Returns whether the known tenants are all at their limits, and the window has no room for the messages of others.
+    pub(super) fn window_holds_up_tenants(&self, view: View<'_>) -> bool {
+        if !self.tenants.are_all_limited() || self.ready_count() == 0 {
+            return false;
+        }
+        let has_no_room = match self.order {
+            Order::None => self.weight(view) >= room_for_tenants(view),
+            Order::Key | Order::Partition => self.is_full(view),
+        };
+        let is_indexed = self.backlog.unscanned.end().max(self.cursor) >= view.context.log_end;
+        has_no_room && self.tenants.is_any_wanting() || self.tenants.is_index_full() && !is_indexed
     }
 
     /// Takes a part of the log that was scanned for such tenants.
@@ -79,4 +91,9 @@ impl LeaseTable {
     pub(super) fn is_cursor_awaited(&self) -> bool {
         self.cursor < self.claimed_end || self.order == Order::Key && self.tenants.is_any_wanting()
     }
+}
+
+/// Messages that are done out of order take room in the window. A quarter of it is left to urgent messages.
+fn room_for_tenants(view: View<'_>) -> usize {
+    view.entries_max() * 3 / 4
 }

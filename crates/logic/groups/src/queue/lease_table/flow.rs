@@ -59,6 +59,8 @@ impl LeaseTable {
             Some(Obstacle::DeadFull)
         } else if let Some(limit) = self.reached_limit(view) {
             Some(Obstacle::Limit(limit))
+        } else if self.window_holds_up_tenants(view) {
+            Some(Obstacle::WindowFull)
         } else if ready > 0 {
             let is_at_limit = self.slots.leased() >= view.in_flight_max();
             Some(if is_at_limit { Obstacle::InFlight } else { Obstacle::Workers })

@@ -122,6 +122,7 @@ impl LeaseTable {
     pub fn stats(&self, queue: &Queue, context: &Context, holes: &Holes) -> Stats {
         let [ready, blocked, _, resting, leased, settling] = self.slots.counts;
         let (acked, dropped, trimmed) = queue.counts();
+        let view = View { queue, context };
         Stats {
             ready,
             blocked,
@@ -136,8 +137,8 @@ impl LeaseTable {
             acked,
             dropped,
             trimmed,
-            is_full: self.is_full(View { queue, context }),
-            limit: self.reached_limit(View { queue, context }),
+            is_full: self.is_full(view) || self.window_holds_up_tenants(view),
+            limit: self.reached_limit(view),
         }
     }
 

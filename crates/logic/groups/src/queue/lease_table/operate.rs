@@ -36,6 +36,7 @@ impl LeaseTable {
             (Some(Ending::Acked), _) | (None, Some(State::Settling { is_ack: true, .. })) => Err(MoveError::Acked),
             (Some(Ending::Cancelled), _) => Err(MoveError::Cancelled),
             (None, Some(State::Leased { .. })) if ends_lease => {
+                self.end_assignment(offset);
                 self.unindex(offset, State::LOCKED);
                 Ok(())
             }

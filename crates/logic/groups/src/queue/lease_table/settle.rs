@@ -10,7 +10,7 @@ use crate::consumer::ids::{Moment, Ticket};
 use crate::planted::{Bug, is_planted};
 use crate::queue::command::{Answer, Outcome, SettleError, Settled, TooLarge};
 use crate::queue::config::Backoff;
-use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
+use crate::queue::entry::{Attempt, DeathCause, DropCause, Ending, Entry};
 use crate::queue::ids::{AckToken, Reason, Serial, WorkerId};
 use crate::queue::limits;
 use crate::queue::record::{Change, Pause, PausedBy};
@@ -167,8 +167,11 @@ impl LeaseTable {
     ) -> Result<Option<ActiveLease>, SettleError> {
         let (queue, is_ack) =
             (step.view.queue, matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_)));
-        if queue.is_done(token.offset) {
-            return if is_ack { Ok(None) } else { Err(SettleError::Done) };
+        match queue.ending(token.offset) {
+            Some(_) if is_ack => return Ok(None),
+            Some(Ending::Cancelled) => return Err(SettleError::Cancelled),
+            Some(_) => return Err(SettleError::Done),
+            None => {}
         }
         if queue.entry(token.offset).is_some_and(Entry::is_dead) {
             return Err(SettleError::Dead);

@@ -57,7 +57,7 @@ impl LeaseTable {
         } else if self.tokens(view) == 0 {
             Some(Limit::Rate)
         } else {
-            self.tenants.are_all_limited().then_some(Limit::Tenants)
+            (self.tenants.are_all_limited() && !self.window_holds_up_tenants(view)).then_some(Limit::Tenants)
         }
     }
 
