@@ -105,11 +105,15 @@ impl Records {
     }
 
     async fn decode(&mut self, partition: &PartitionHandle, first: Offset, next: &[Lease]) -> Result<()> {
-        if self.limit.is_none() {
+        if self.limit.is_none() && next.is_sorted_by_key(|lease| lease.offset) {
             let following = (first.get() + 1..partition.last_stable().get()).filter_map(Offset::new);
             let wanted: Vec<Offset> = std::iter::once(first).chain(following).take(READ_AHEAD).collect();
             self.decoded = partition.records_within(&wanted, 1, Duration::ZERO).await?.0.into();
             return Ok(());
+        }
+        if self.limit.is_none() {
+            // What was read ahead would otherwise take the room of these leases.
+            self.decoded.retain(|record| next.iter().any(|lease| lease.offset == record.offset));
         }
         // Priorities and tenants put leases out of order, so that records wait here for their turn.
         let has_room =

@@ -3,8 +3,8 @@
 //! Owns: the deliverable messages; for each tenant its counts, its token bucket and where its backlog lies.
 //!
 //! Invariants:
-//! - A higher priority goes first. Within a priority, the tenant with the fewest leases does, and among those the one that
-//!   has waited longest.
+//! - A higher priority goes first. Within a priority, the tenant with the fewest leases does. Tenants with equally many
+//!   are served in rounds, and each round follows the order of the log, so that one read finds many of its messages.
 //! - The messages without a tenant count as one tenant. While there is no other and no limit, no line is kept.
 //! - Only [`Tenants::review`] changes the places of a tenant in the indexes, and every change of a tenant ends with it.
 //! - A tenant is forgotten when it has no messages, and its bucket is full.
@@ -36,7 +36,8 @@ const COUNTED_MAX: usize = 256;
 struct Place {
     priority: Reverse<Priority>,
     leased: u32,
-    turn: u64,
+    round: u64,
+    next: Offset,
 }
 
 #[derive(Debug, Default)]
@@ -47,8 +48,8 @@ struct State {
     leased: u32,
     /// The number of messages that have left the deliverable ones so far.
     left: u64,
-    /// The value of [`Tenants::turns`] at its last delivery, or at its arrival.
-    turn: u64,
+    /// The round after that of its last delivery, or of its arrival.
+    round: u64,
     bucket: Bucket,
     /// The ranges beyond the cursor that may hold messages of it without a slot, in order.
     runs: VecDeque<OffsetRange>,
@@ -75,7 +76,8 @@ pub(super) struct Tenants {
     timers: BTreeSet<(Moment, TenantIndex)>,
     /// The tenants that are short of deliverable messages, by the start of their backlog.
     wanting: BTreeSet<(Offset, TenantIndex)>,
-    turns: u64,
+    /// The latest round in which a message was delivered.
+    round: u64,
     runs: usize,
     rules: Rules,
     /// The latest time at which the bucket of an unknown tenant may have been empty.
@@ -89,7 +91,7 @@ pub(super) struct Tenants {
 impl Tenants {
     pub(super) fn new(view: View<'_>) -> Self {
         Self {
-            states: vec![State::default()],
+            states: vec![State { round: 1, ..State::default() }],
             free: Vec::new(),
             named: BTreeMap::new(),
             has_seen_named: false,
@@ -97,7 +99,7 @@ impl Tenants {
             line: BTreeSet::new(),
             timers: BTreeSet::new(),
             wanting: BTreeSet::new(),
-            turns: 0,
+            round: 0,
             runs: 0,
             rules: Rules::of(view.queue),
             emptied_at: None,
@@ -170,15 +172,15 @@ impl Tenants {
     /// Counts a message that is selected for a worker, which takes the tenant's turn and one of its tokens.
     pub(super) fn deliver(&mut self, slot: &Slot) {
         let was_ready = self.ready.remove(slot);
-        self.turns += 1;
-        let turn = self.turns;
+        self.round = self.round.max(self.state(slot.tenant).map_or(0, |state| state.round));
+        let next_round = self.round + 1;
         self.take_token(slot.tenant);
         self.change(slot.tenant, |state| {
             if was_ready {
                 state.count_departure();
             }
             state.leased += 1;
-            state.turn = turn;
+            state.round = next_round;
         });
     }
 
@@ -193,8 +195,10 @@ impl Tenants {
 
     /// Returns the message that is next in order.
     pub(super) fn next(&self) -> Option<Offset> {
-        let index = if self.is_plain() { UNNAMED } else { self.line.first()?.1 };
-        self.ready.next(index, self.state(index)?.left).map(|(_, offset)| offset)
+        if self.is_plain() {
+            return self.ready.next(UNNAMED, self.state(UNNAMED)?.left).map(|(_, offset)| offset);
+        }
+        self.line.first().map(|(place, _)| place.next)
     }
 
     /// Returns the oldest message of the tenants that are next in each priority, so that no priority starves.
@@ -205,7 +209,7 @@ impl Tenants {
         }
         let first_below = |(place, _): &&(Place, TenantIndex)| {
             let priority = Reverse(Priority::of_level(place.priority.0.get().checked_sub(1)?));
-            self.line.range((Place { priority, leased: 0, turn: 0 }, UNNAMED)..).next()
+            self.line.range((Place { priority, leased: 0, round: 0, next: Offset::ZERO }, UNNAMED)..).next()
         };
         std::iter::successors(self.line.first(), first_below).filter_map(|(_, index)| oldest_of(*index)).min()
     }
@@ -246,8 +250,7 @@ impl Tenants {
             self.states.push(State::default());
             TenantIndex::try_from(self.states.len() - 1).unwrap_or(TenantIndex::MAX)
         });
-        self.turns += 1;
-        let new = State { id, turn: self.turns, bucket: self.bucket_of_unknown(id), ..State::default() };
+        let new = State { id, round: self.round + 1, bucket: self.bucket_of_unknown(id), ..State::default() };
         if let Some(state) = self.states.get_mut(index as usize) {
             *state = new;
         }
@@ -278,8 +281,12 @@ impl Tenants {
         let is_unused = index != UNNAMED && state.slots == 0 && state.runs.is_empty();
         let timer = if is_unused { self.end_of_memory(state) } else { self.next_token_at(state) };
         let next = if state.ready > 0 && self.room_of(state) > 0 { self.ready.next(index, state.left) } else { None };
-        let place =
-            next.map(|(priority, _)| Place { priority: Reverse(priority), leased: state.leased, turn: state.turn });
+        let place = next.map(|(priority, next)| Place {
+            priority: Reverse(priority),
+            leased: state.leased,
+            round: state.round,
+            next,
+        });
         let is_short = self.is_short(state);
         let wants_from = state.runs.front().filter(|_| is_short).map(|run| run.start);
 
