@@ -6,19 +6,19 @@
 //! - A higher priority goes first. Within a priority, the tenant with the fewest leases does. Tenants with equally many
 //!   are served in rounds, and each round follows the order of the log, so that one read finds many of its messages.
 //! - The messages without a tenant count as one tenant. While there is no other and no limit, no line is kept.
-//! - Only [`Tenants::review`] changes the places of a tenant in the indexes, and every change of a tenant ends with it.
+//! - Only [`Tenants::reindex`] changes the places of a tenant in the indexes.
 //! - A tenant is forgotten when it has no messages, and its bucket is full.
 
 mod backlog;
 mod limits;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use highwater_types::{Offset, OffsetRange};
 
 use super::bucket::Bucket;
-use super::ready::ReadyMessages;
+use super::ready::{Head, ReadyMessages};
 use super::slots::{Slot, TenantIndex};
 use super::step::View;
 use crate::queue::limits::TICK_EVENTS_MAX;
@@ -48,12 +48,14 @@ struct State {
     leased: u32,
     /// The number of messages that have left the deliverable ones so far.
     left: u64,
+    /// Its next message, if that has been looked up since its deliverable messages last changed.
+    next: Option<Head>,
     /// The round after that of its last delivery, or of its arrival.
     round: u64,
     bucket: Bucket,
     /// The ranges beyond the cursor that may hold messages of it without a slot, in order.
     runs: VecDeque<OffsetRange>,
-    /// True from when half of its share of the look-ahead is used up until that is filled again.
+    /// True from when over half of its share of the look-ahead is used up until that is filled again.
     is_short: bool,
     // Its keys in the three indexes.
     place: Option<Place>,
@@ -66,7 +68,7 @@ pub(super) struct Tenants {
     states: Vec<State>,
     free: Vec<TenantIndex>,
     /// All but [`UNNAMED`].
-    named: BTreeMap<Tenant, TenantIndex>,
+    named: HashMap<Tenant, TenantIndex>,
     /// True once any message has had a tenant.
     has_seen_named: bool,
     ready: ReadyMessages,
@@ -93,7 +95,7 @@ impl Tenants {
         Self {
             states: vec![State { round: 1, ..State::default() }],
             free: Vec::new(),
-            named: BTreeMap::new(),
+            named: HashMap::new(),
             has_seen_named: false,
             ready: ReadyMessages::default(),
             line: BTreeSet::new(),
@@ -148,19 +150,29 @@ impl Tenants {
     /// Counts a new slot of a tenant, and returns its index.
     pub(super) fn add_slot(&mut self, id: Tenant) -> TenantIndex {
         let index = self.find_or_add(id);
-        self.change(index, |state| state.slots += 1);
+        // This changes no index. The timer of a tenant that was unused does no harm.
+        if let Some(state) = self.states.get_mut(index as usize) {
+            state.slots += 1;
+        }
         index
     }
 
     pub(super) fn remove_slot(&mut self, index: TenantIndex) {
-        self.change(index, |state| state.slots -= 1);
+        let Some(state) = self.states.get_mut(index as usize) else { return };
+        state.slots -= 1;
+        if state.slots == 0 {
+            self.review(index);
+        }
     }
 
     /// Makes a message deliverable. With `is_last`, it goes behind those that its tenant has now, whatever its offset.
     pub(super) fn add_ready(&mut self, slot: &Slot, is_last: bool) {
         let turn = self.state(slot.tenant).filter(|_| is_last).map(|state| state.left + u64::from(state.ready));
         self.ready.insert(slot, turn);
-        self.change(slot.tenant, |state| state.ready += 1);
+        self.change(slot.tenant, |state| {
+            state.ready += 1;
+            state.next = state.next.filter(|&(priority, offset)| slot.priority <= priority && slot.offset > offset);
+        });
     }
 
     pub(super) fn remove_ready(&mut self, slot: &Slot) {
@@ -241,7 +253,7 @@ impl Tenants {
         if id == Tenant::NONE { Some(UNNAMED) } else { self.named.get(&id).copied() }
     }
 
-    /// The caller gives a new tenant a slot or a run, and reviews it.
+    /// The caller gives a new tenant a slot or a run.
     fn find_or_add(&mut self, id: Tenant) -> TenantIndex {
         if let Some(index) = self.find(id) {
             return index;
@@ -280,7 +292,8 @@ impl Tenants {
         let Some(state) = self.state(index) else { return };
         let is_unused = index != UNNAMED && state.slots == 0 && state.runs.is_empty();
         let timer = if is_unused { self.end_of_memory(state) } else { self.next_token_at(state) };
-        let next = if state.ready > 0 && self.room_of(state) > 0 { self.ready.next(index, state.left) } else { None };
+        let is_in_line = state.ready > 0 && self.room_of(state) > 0;
+        let next = if is_in_line { state.next.or_else(|| self.ready.next(index, state.left)) } else { None };
         let place = next.map(|(priority, next)| Place {
             priority: Reverse(priority),
             leased: state.leased,
@@ -292,6 +305,7 @@ impl Tenants {
 
         let Some(state) = self.states.get_mut(index as usize) else { return };
         state.is_short = is_short;
+        state.next = next;
         move_in(&mut self.line, index, &mut state.place, place);
         move_in(&mut self.timers, index, &mut state.timer, timer);
         move_in(&mut self.wanting, index, &mut state.wants_from, wants_from);
@@ -310,6 +324,7 @@ impl Tenants {
         self.free.push(index);
         if self.named.is_empty() {
             self.free = Vec::new();
+            self.named.shrink_to(COUNTED_MAX);
             self.states.truncate(1);
             self.states.shrink_to(COUNTED_MAX);
         }
@@ -320,6 +335,7 @@ impl State {
     const fn count_departure(&mut self) {
         self.ready -= 1;
         self.left += 1;
+        self.next = None;
     }
 }
 

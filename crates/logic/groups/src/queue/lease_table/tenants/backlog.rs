@@ -118,6 +118,6 @@ impl Tenants {
         let of_all = self.look_ahead.saturating_mul(LOOK_AHEADS) / self.count().max(1);
         let share = of_all.max(SHARE_MIN).min(self.look_ahead);
         let ready = state.ready as usize;
-        if state.is_short { ready < share } else { ready * 2 <= share }
+        if state.is_short { ready < share } else { ready * 2 < share }
     }
 }

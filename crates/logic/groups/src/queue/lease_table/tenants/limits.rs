@@ -96,7 +96,9 @@ impl Tenants {
     }
 
     pub(super) fn reindex_all(&mut self) {
-        let all: Vec<TenantIndex> = self.named.values().copied().chain([UNNAMED]).collect();
+        let mut all: Vec<TenantIndex> = self.named.values().copied().chain([UNNAMED]).collect();
+        // The simulation needs the same result in every run.
+        all.sort_unstable();
         all.into_iter().for_each(|index| self.reindex(index));
     }
 
