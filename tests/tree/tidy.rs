@@ -71,6 +71,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
     ("api-sqs", &["api-core", "api-topology", "api-log", "api-queues"]),
     ("api-redis", &["api-core", "api-relay", "api-log", "api-queues"]),
     ("api-mirrors", &["api-core", "api-log", "api-queues", "api-groups"]),
+    ("api-schedules", &["api-core", "api-log"]),
     (
         "service",
         &[
@@ -84,6 +85,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
             "api-sqs",
             "api-redis",
             "api-mirrors",
+            "api-schedules",
         ],
     ),
 ];

@@ -7,6 +7,7 @@ import { ProduceService } from './highwater/v1/produce_pb.js'
 import { QueueService } from './highwater/v1/queue_pb.js'
 import { ReadService } from './highwater/v1/read_pb.js'
 import { RoutingService } from './highwater/v1/routing_pb.js'
+import { ScheduleService } from './highwater/v1/schedule_pb.js'
 import { TransactionService } from './highwater/v1/transaction_pb.js'
 
 export const CALLS = {
@@ -230,4 +231,14 @@ export const CALLS = {
   addOffsetsToTransaction: { method: TransactionService.method.addOffsetsToTransaction, isReadOnly: false },
   /** Commits or aborts the transaction. Commit only after all its batches are acknowledged. */
   endTransaction: { method: TransactionService.method.endTransaction, isReadOnly: false },
+  /** Creates or replaces a schedule. One whose timing is unchanged keeps its next time. */
+  setSchedule: { method: ScheduleService.method.setSchedule, isReadOnly: false },
+  /** Describes a schedule, with its next times and its last runs. */
+  describeSchedule: { method: ScheduleService.method.describeSchedule, isReadOnly: true },
+  /** Lists the schedules of the topics that the client may describe. */
+  listSchedules: { method: ScheduleService.method.listSchedules, isReadOnly: true },
+  /** Pauses or resumes a schedule. The occurrences of a pause are not caught up. */
+  pauseSchedule: { method: ScheduleService.method.pauseSchedule, isReadOnly: false },
+  /** Deletes a schedule. The messages that it has stored stay. */
+  deleteSchedule: { method: ScheduleService.method.deleteSchedule, isReadOnly: false },
 }

@@ -42,10 +42,7 @@ impl Service {
 
     fn may_in(&self, image: &MetadataImage, access: &Access<'_>) -> bool {
         let Login::User { name, by } = self.login() else { return true };
-        match image.user(name) {
-            Some(user) => user.is_admin || image.allows(name, self.address(), access),
-            None => matches!(by, Proof::External(_)) && image.allows(name, self.address(), access),
-        }
+        image.permits(name, matches!(by, Proof::External(_)), self.address(), access)
     }
 
     /// Returns those operations on a resource that the client may do.

@@ -151,11 +151,24 @@ impl LocalReplica {
             (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
             (Some(_), _) => return Err(BatchError::Transactional.into()),
         };
-        let conditions = Conditions { first_sequence, key, transaction, room, term: None, at: None };
+        let conditions = Conditions { first_sequence, key, transaction, room, ..Conditions::default() };
+        let pending = self.append_if(service, batch, conditions, acks, permit).await?;
+        Ok(PendingAppend { refusal, ..pending })
+    }
+
+    /// Queues a batch for a topic that is writable, on conditions that the partition checks.
+    pub async fn append_if(
+        &self,
+        service: &LogService,
+        batch: ValidBatch,
+        conditions: Conditions,
+        acks: Acks,
+        permit: BytePermit,
+    ) -> Result<PendingAppend, ApiError> {
         if self.topic.settings.stream_name().is_some() {
             let (ticket, at) =
                 service.state().stream_order.append(service, self, Foreign { batch, conditions, acks, permit }).await?;
-            return Ok(PendingAppend { ticket, stamped_at: Some(at), span: Publishing::default(), refusal });
+            return Ok(PendingAppend { stamped_at: Some(at), ..ticket.into() });
         }
         let keyed = if self.topic.settings.is_compacted() { self.check_keys(service, &batch).await } else { Ok(()) };
         let rules = self.topic.settings.timestamps();
@@ -165,7 +178,7 @@ impl LocalReplica {
             (timed, keyed) => keyed.and(timed)?,
         };
         let ticket = self.handle.append_from(conditions, batch, acks, Some(permit)).await?;
-        Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
+        Ok(PendingAppend { stamped_at, ..ticket.into() })
     }
 
     /// Refuses a batch with a record that has no key, because compaction could never remove it.

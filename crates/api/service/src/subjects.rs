@@ -11,6 +11,7 @@ use highwater_api_queues::QueueService;
 use highwater_api_redis::RedisService;
 use highwater_api_redis::streams::Order;
 use highwater_api_relay::{Handlers, RelayService};
+use highwater_api_schedules::ScheduleService;
 use highwater_api_sqs::SqsService;
 use highwater_api_topology::TopologyService;
 use highwater_broker::node::Node;
@@ -31,6 +32,7 @@ pub(crate) fn states(node: &Node, options: &ServiceOptions) -> States {
     AmqpService::install(&mut states, &mut handlers);
     RedisService::install(&mut states, &mut handlers);
     MirrorService::install(&mut states);
+    ScheduleService::install(&mut states);
     RelayService::install(&mut states, handlers, &LocalHosts);
     states
 }
@@ -60,6 +62,10 @@ impl AdminService {
         MirrorService::of(self)
     }
 
+    pub(crate) fn schedules(&self) -> ScheduleService {
+        ScheduleService::of(self)
+    }
+
     /// Starts the work that no client asks for. It ends when the node stops.
     pub(crate) fn start_background_work(&self) {
         self.shutdown.spawn_background(TopologyService::of(self).sweep_queues());
@@ -68,5 +74,6 @@ impl AdminService {
         self.shutdown.spawn_background(SqsService::of(self).run_sqs_move_tasks());
         self.shutdown.spawn_background(self.redis().sweep_streams());
         self.shutdown.spawn_background(self.mirrors().run_mirrors());
+        self.shutdown.spawn_background(self.schedules().run_schedules());
     }
 }

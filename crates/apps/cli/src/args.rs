@@ -14,7 +14,8 @@ use crate::error::{CliError, explained};
 use crate::input::read_file;
 use crate::{
     access_key, acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man,
-    message, mirror, produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
+    message, mirror, produce, profile, queue, quota, restore, schedule, server, token, topic, transaction, user,
+    webhook,
 };
 
 const FOOTER: &str = "\
@@ -66,6 +67,9 @@ pub(crate) enum Verb {
     Queue(OnCluster<queue::QueueVerb>),
     /// Show, retry and drop dead letters
     Dlq(OnCluster<dlq::DlqVerb>),
+    /// Store a message at recurring times
+    #[command(alias = "schedules")]
+    Schedule(OnCluster<schedule::ScheduleVerb>),
     /// Send the messages of a topic to a URL
     #[command(alias = "webhooks")]
     Webhook(OnCluster<webhook::WebhookVerb>),

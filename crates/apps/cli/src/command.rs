@@ -19,7 +19,7 @@ pub(crate) use self::defaults::Defaults;
 /// The subcommands on the first help page.
 const SECTIONS: [(&str, &[&str]); 6] = [
     ("Records", &["produce", "consume"]),
-    ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
+    ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "schedule", "webhook", "message", "transaction"]),
     ("RabbitMQ's clients", &["vhost", "exchange", "policy", "amqp"]),
     (
         "Nodes and clusters",

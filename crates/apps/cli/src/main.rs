@@ -47,6 +47,7 @@ mod record_format;
 mod record_json;
 mod recover;
 mod restore;
+mod schedule;
 mod schemas;
 mod server;
 mod serving;
@@ -122,6 +123,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::AccessKey(args) => on_cluster(args.connect.clone(), Box::pin(access_key::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
         Verb::Mirror(args) => on_cluster(args.connect.clone(), Box::pin(mirror::run(args))),
+        Verb::Schedule(args) => on_cluster(args.connect.clone(), Box::pin(schedule::run(args))),
         Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
         Verb::Policy(args) => on_cluster(args.connect.clone(), Box::pin(amqp::policy::run(args))),
         Verb::Vhost(args) => on_cluster(args.connect.clone(), Box::pin(amqp::vhost::run(args))),

@@ -7,7 +7,7 @@
 
 mod csv;
 pub(crate) mod deliveries;
-mod header;
+pub(crate) mod header;
 mod record_builder;
 mod source;
 mod text;

@@ -13,6 +13,7 @@ mod queues;
 mod quotas;
 mod restore;
 mod routing;
+mod schedules;
 mod tokens;
 mod transactions;
 mod users;
@@ -34,7 +35,7 @@ pub use {
     transactions::*, users::User,
 };
 
-pub use self::{access_keys::*, connections::*, mirrors::*, restore::*, routing::*, webhooks::*};
+pub use self::{access_keys::*, connections::*, mirrors::*, restore::*, routing::*, schedules::*, webhooks::*};
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.

@@ -93,6 +93,9 @@ pub use admin::{
 pub use admin::{DeletedTopic, RestoreTopic, RestoredPartition, RestoredTopic};
 pub use admin::{Mirror, MirrorAction, MirrorComparison, MirrorLogin, MirrorOmission, MirrorPatterns, MirrorPlan};
 pub use admin::{MirrorSettings, MirroredGroup, MirroredPartition, MirroredTopic, PlannedTopic, PromotionCheck};
+pub use admin::{
+    NewSchedule, RunOutcome, SavedSchedule, Schedule, ScheduleDescription, ScheduleRun, ScheduleTime, ScheduledMessage,
+};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use admin::{QueueLimit, TenantLimits};
 pub use broadcast::{Broadcast, BroadcastBuilder};

@@ -114,3 +114,8 @@ pub const INIT_TRANSACTIONS: Method<v1::InitTransactionsRequest, v1::InitTransac
 pub const ADD_PARTITIONS_TO_TRANSACTION: Method<v1::AddPartitionsToTransactionRequest, v1::AddPartitionsToTransactionResponse> = Method::new("/highwater.v1.TransactionService/AddPartitionsToTransaction");
 pub const ADD_OFFSETS_TO_TRANSACTION: Method<v1::AddOffsetsToTransactionRequest, v1::AddOffsetsToTransactionResponse> = Method::new("/highwater.v1.TransactionService/AddOffsetsToTransaction");
 pub const END_TRANSACTION: Method<v1::EndTransactionRequest, v1::EndTransactionResponse> = Method::new("/highwater.v1.TransactionService/EndTransaction");
+pub const SET_SCHEDULE: Method<v1::SetScheduleRequest, v1::SetScheduleResponse> = Method::new("/highwater.v1.ScheduleService/SetSchedule");
+pub const DESCRIBE_SCHEDULE: Method<v1::DescribeScheduleRequest, v1::DescribeScheduleResponse> = Method::new("/highwater.v1.ScheduleService/DescribeSchedule");
+pub const LIST_SCHEDULES: Method<v1::ListSchedulesRequest, v1::ListSchedulesResponse> = Method::new("/highwater.v1.ScheduleService/ListSchedules");
+pub const PAUSE_SCHEDULE: Method<v1::PauseScheduleRequest, v1::PauseScheduleResponse> = Method::new("/highwater.v1.ScheduleService/PauseSchedule");
+pub const DELETE_SCHEDULE: Method<v1::DeleteScheduleRequest, v1::DeleteScheduleResponse> = Method::new("/highwater.v1.ScheduleService/DeleteSchedule");

@@ -112,6 +112,11 @@ macro_rules! with_simple_calls {
     "/highwater.v1.TransactionService/AddPartitionsToTransaction" add_partitions_to_transaction(AddPartitionsToTransactionRequest) -> AddPartitionsToTransactionResponse = add_transaction_partitions, "Adds partitions to the transaction, and opens it if necessary. The producer then sends transactional batches to them with ProduceService. In each transaction, the sequence numbers of a partition start at 0.";
     "/highwater.v1.TransactionService/AddOffsetsToTransaction" add_offsets_to_transaction(AddOffsetsToTransactionRequest) -> AddOffsetsToTransactionResponse = add_transaction_offsets, "Adds offsets of a consumer group to the transaction, and opens it if necessary. After an error, abort.";
     "/highwater.v1.TransactionService/EndTransaction" end_transaction(EndTransactionRequest) -> EndTransactionResponse = finish_transaction, "Commits or aborts the transaction. Commit only after all its batches are acknowledged.";
+    "/highwater.v1.ScheduleService/SetSchedule" set_schedule(SetScheduleRequest) -> SetScheduleResponse = set_schedule, "Creates or replaces a schedule. One whose timing is unchanged keeps its next time.";
+    "/highwater.v1.ScheduleService/DescribeSchedule" describe_schedule(DescribeScheduleRequest) -> DescribeScheduleResponse = describe_schedule, "Describes a schedule, with its next times and its last runs.";
+    "/highwater.v1.ScheduleService/ListSchedules" list_schedules(ListSchedulesRequest) -> ListSchedulesResponse = list_schedules, "Lists the schedules of the topics that the client may describe.";
+    "/highwater.v1.ScheduleService/PauseSchedule" pause_schedule(PauseScheduleRequest) -> PauseScheduleResponse = pause_schedule, "Pauses or resumes a schedule. The occurrences of a pause are not caught up.";
+    "/highwater.v1.ScheduleService/DeleteSchedule" delete_schedule(DeleteScheduleRequest) -> DeleteScheduleResponse = delete_schedule, "Deletes a schedule. The messages that it has stored stay.";
 } };
 }
 #[doc(hidden)]
@@ -212,5 +217,10 @@ macro_rules! with_usual_operations {
     TransactionService add_partitions_to_transaction(AddPartitionsToTransactionRequest) -> AddPartitionsToTransactionResponse = add_transaction_partitions, "Adds partitions to the transaction, and opens it if necessary. The producer then sends transactional batches to them with ProduceService. In each transaction, the sequence numbers of a partition start at 0.";
     TransactionService add_offsets_to_transaction(AddOffsetsToTransactionRequest) -> AddOffsetsToTransactionResponse = add_transaction_offsets, "Adds offsets of a consumer group to the transaction, and opens it if necessary. After an error, abort.";
     TransactionService end_transaction(EndTransactionRequest) -> EndTransactionResponse = finish_transaction, "Commits or aborts the transaction. Commit only after all its batches are acknowledged.";
+    ScheduleService set_schedule(SetScheduleRequest) -> SetScheduleResponse = set_schedule, "Creates or replaces a schedule. One whose timing is unchanged keeps its next time.";
+    ScheduleService describe_schedule(DescribeScheduleRequest) -> DescribeScheduleResponse = describe_schedule, "Describes a schedule, with its next times and its last runs.";
+    ScheduleService list_schedules(ListSchedulesRequest) -> ListSchedulesResponse = list_schedules, "Lists the schedules of the topics that the client may describe.";
+    ScheduleService pause_schedule(PauseScheduleRequest) -> PauseScheduleResponse = pause_schedule, "Pauses or resumes a schedule. The occurrences of a pause are not caught up.";
+    ScheduleService delete_schedule(DeleteScheduleRequest) -> DeleteScheduleResponse = delete_schedule, "Deletes a schedule. The messages that it has stored stay.";
 } };
 }

@@ -99,7 +99,9 @@ impl FeatureLevel {
     pub const AUTOPILOT: Self = Self::new(26);
     /// Limits on the rate and the concurrency of queues and their tenants, and the name of the header with the tenant.
     pub const QUEUE_LIMITS: Self = Self::new(27);
+    /// Schedules, and notes that are stored with a batch.
+    pub const SCHEDULES: Self = Self::new(28);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::QUEUE_LIMITS;
+    pub const NEWEST: Self = Self::SCHEDULES;
 }

@@ -48,6 +48,10 @@ pub mod headers {
     pub const MESSAGE_ID: &str = "message-id";
     /// The only queue group of a topic that delivers the message, as [`queue_address`] names it.
     pub const QUEUE: &str = "highwater-queue";
+    /// The name of the schedule that has stored the message.
+    pub const SCHEDULE: &str = "highwater-schedule";
+    /// The time of that occurrence, in RFC 3339.
+    pub const PLANNED_AT: &str = "highwater-planned-at";
     /// Marks the delivery of a message that an operator has replayed. The stored record does not have it.
     pub const REPLAYED: &str = "highwater-replayed";
 

@@ -40,6 +40,8 @@ pub(crate) fn all() -> Router {
         page::<pages::DeadQueues>(),
         page::<pages::DeadLetters>(),
         page::<pages::Mirrors>(),
+        page::<pages::Schedules>(),
+        page::<pages::Schedule>(),
         page::<pages::Webhooks>(),
         page::<pages::Webhook>(),
         page::<pages::VirtualHosts>(),
@@ -103,6 +105,9 @@ fn all_actions() -> Vec<(&'static str, MethodRouter)> {
         action::<actions::CreateToken>(),
         action::<actions::DeleteToken>(),
         action::<actions::ChangeRule>(),
+        action::<actions::SetSchedule>(),
+        action::<actions::PauseSchedule>(),
+        action::<actions::DeleteSchedule>(),
         action::<actions::TestWebhook>(),
         action::<actions::DeleteWebhook>(),
     ]

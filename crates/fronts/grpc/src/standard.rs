@@ -16,7 +16,7 @@ use tonic_reflection::server::Builder as Reflection;
 use crate::CONTROL_MESSAGE_BYTES_MAX;
 
 /// The service names for health checks; "" is the node as a whole.
-const SERVICES: [&str; 10] = [
+const SERVICES: [&str; 11] = [
     "",
     "highwater.v1.ProduceService",
     "highwater.v1.ReadService",
@@ -27,6 +27,7 @@ const SERVICES: [&str; 10] = [
     "highwater.v1.OperatorService",
     "highwater.v1.MirrorService",
     "highwater.v1.TransactionService",
+    "highwater.v1.ScheduleService",
 ];
 
 type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;

@@ -15,6 +15,7 @@ mod publish;
 mod purge;
 mod queues;
 mod read;
+mod schedules;
 mod topics;
 mod webhooks;
 mod work;
@@ -74,6 +75,10 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(groups::describe_group))
         .routes(routes!(groups::commit_offsets))
         .routes(routes!(groups::seek_group))
+        .routes(routes!(schedules::list_schedules))
+        .routes(routes!(schedules::describe_schedule, schedules::set_schedule, schedules::delete_schedule))
+        .routes(routes!(schedules::pause_schedule))
+        .routes(routes!(schedules::resume_schedule))
         .routes(routes!(webhooks::list_webhooks))
         .routes(routes!(webhooks::describe_webhook, webhooks::set_webhook, webhooks::delete_webhook))
         .routes(routes!(webhooks::list_webhook_calls))

@@ -12,6 +12,7 @@ pub mod message;
 pub mod problem;
 pub mod reading;
 pub mod replaying;
+pub mod schedules;
 pub mod value;
 pub mod webhooks;
 

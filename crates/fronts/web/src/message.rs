@@ -8,6 +8,7 @@ use highwater_notation::text;
 use highwater_proto::v1;
 use highwater_service::check_header;
 use highwater_types::Timestamp;
+use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -35,6 +36,24 @@ pub struct Message<'a> {
     /// Each in the form of `key`, or a list of these if its name occurs several times.
     #[schema(value_type = Object)]
     headers: Headers<'a>,
+}
+
+/// A message that is in no topic yet, and so has no place and no time.
+#[derive(Debug)]
+pub struct Unstored(pub v1::Record);
+
+impl Serialize for Unstored {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Message { key, value, value_base64, headers, .. } = Message::new(0, &self.0);
+        let mut fields = serializer.serialize_map(None)?;
+        fields.serialize_entry("key", &key)?;
+        match value_base64 {
+            Some(base64) => fields.serialize_entry("value_base64", &base64)?,
+            None => fields.serialize_entry("value", &value)?,
+        }
+        fields.serialize_entry("headers", &headers)?;
+        fields.end()
+    }
 }
 
 #[derive(Serialize)]

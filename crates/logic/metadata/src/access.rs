@@ -135,6 +135,15 @@ impl<'a> Access<'a> {
 }
 
 impl MetadataImage {
+    /// Returns whether a user may do something: as an administrator, or by the rules. Only an external user, whom a
+    /// certificate or an identity provider names, needs no account.
+    pub fn permits(&self, name: &str, is_external: bool, from: Option<IpAddr>, access: &Access<'_>) -> bool {
+        match self.user(name) {
+            Some(user) => user.is_admin || self.allows(name, from, access),
+            None => is_external && self.allows(name, from, access),
+        }
+    }
+
     /// Returns whether the rules allow something to a user at this address.
     pub fn allows(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         if self.denial_of_queue(user, from, access).is_some() {

@@ -211,6 +211,8 @@ pub enum Command {
     RemoveWebhook {
         name: String,
     },
+    /// Sets, pauses or removes a schedule.
+    Schedule(crate::schedule::ScheduleCommand),
     /// Reserves a block of producer ids that were never handed out.
     AllocateProducerIds {
         /// The number of ids.
@@ -292,6 +294,7 @@ oneof! {
         SetAutopilot { is_on = 1 } = 80,
         SetStanding { node = 1, standing = 2 } = 81,
         GrowReplicas { topic = 1 } = 82,
+        Schedule(command) = 85,
     }
 }
 

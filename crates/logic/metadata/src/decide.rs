@@ -16,6 +16,7 @@ mod moves;
 mod nodes;
 mod quotas;
 mod restore;
+mod schedules;
 mod shares;
 mod sharing;
 mod sqs;
@@ -100,6 +101,7 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
             webhooks::rotate(image, name, secret, *overlap_ms, context)
         }
         Command::RemoveWebhook { name } => webhooks::remove(image, name),
+        Command::Schedule(command) => schedules::decide(image, command, context),
         Command::CreateAccessKey(key) => access_keys::create(image, key, context),
         Command::RemoveAccessKey { name } => access_keys::remove(image, name),
         Command::CreateToken(token) => tokens::create(image, token, context),

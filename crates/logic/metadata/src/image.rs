@@ -40,6 +40,7 @@ use crate::mirror::Mirror;
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
 use crate::record::MetadataRecord;
+use crate::schedule::{Schedule, Schedules};
 use crate::sqs::{SigningKey, SqsQueue};
 use crate::token::Token;
 use crate::topic::Topic;
@@ -73,6 +74,7 @@ pub struct MetadataImage {
     permissions: crate::permission::Permissions,
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
+    schedules: Schedules,
     mirrors: Arc<BTreeMap<String, Arc<Mirror>>>,
     /// By id.
     access_keys: Arc<BTreeMap<String, AccessKey>>,
@@ -219,6 +221,10 @@ impl MetadataImage {
         self.webhooks.values()
     }
 
+    pub const fn schedules(&self) -> &Schedules {
+        &self.schedules
+    }
+
     /// Returns the mirrors, sorted by name.
     pub fn mirrors(&self) -> impl ExactSizeIterator<Item = &Arc<Mirror>> {
         self.mirrors.values()
@@ -334,12 +340,7 @@ impl MetadataImage {
             MetadataRecord::NodeFenced { node } => self.change_node(*node, |member| member.is_fenced = true),
             MetadataRecord::NodeUnfenced { node } => self.change_node(*node, |member| member.is_fenced = false),
             MetadataRecord::NodeRemoved { node } => self.remove_node(*node),
-            MetadataRecord::PartitionAssigned { partition: id, assignment } => self.change(id.topic, |topic| {
-                let at = usize::try_from(id.partition.get()).unwrap_or(usize::MAX);
-                if let Some(current) = topic.partitions.get_mut(at) {
-                    current.clone_from(assignment);
-                }
-            }),
+            MetadataRecord::PartitionAssigned { partition, assignment } => self.assign(*partition, assignment),
             MetadataRecord::TopicReplicasSet { topic, replicas } => {
                 self.change(*topic, |topic| topic.set_replicas(*replicas));
             }
@@ -360,6 +361,8 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.webhooks).insert(webhook.name.clone(), webhook.clone());
             }
             MetadataRecord::WebhookRemoved { name } => drop(Arc::make_mut(&mut self.webhooks).remove(name)),
+            MetadataRecord::ScheduleSet(schedule) => self.set_schedule(schedule),
+            MetadataRecord::ScheduleRemoved { topic, name } => self.schedules.remove(topic, name),
             MetadataRecord::AccessKeySet(key) => {
                 Arc::make_mut(&mut self.access_keys).insert(key.id.clone(), key.clone());
             }
@@ -380,6 +383,21 @@ impl MetadataImage {
             MetadataRecord::MirrorSet(it) => drop(Arc::make_mut(&mut self.mirrors).insert(it.name.clone(), it.clone())),
             MetadataRecord::MirrorRemoved { name } => drop(Arc::make_mut(&mut self.mirrors).remove(name)),
             MetadataRecord::TopicMirrored { topic, mirrored: to } => self.change(*topic, |it| it.mirrored = to.clone()),
+        }
+    }
+
+    fn assign(&mut self, id: TopicPartition, assignment: &Assignment) {
+        self.change(id.topic, |topic| {
+            let at = usize::try_from(id.partition.get()).unwrap_or(usize::MAX);
+            if let Some(current) = topic.partitions.get_mut(at) {
+                current.clone_from(assignment);
+            }
+        });
+    }
+
+    fn set_schedule(&mut self, schedule: &Arc<Schedule>) {
+        if self.topics.contains_key(&schedule.topic) {
+            self.schedules.set(schedule);
         }
     }
 
@@ -442,6 +460,7 @@ impl MetadataImage {
             self.topics.remove_mut(&topic.name);
             self.count_holdings(&topic, Holdings::remove);
             self.remove_sqs_queues(&topic);
+            self.schedules.remove_topic(&topic.name);
             self.topology.remove_topic(topic.id, &topic.name);
         }
     }

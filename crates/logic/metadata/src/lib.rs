@@ -1,5 +1,6 @@
 //! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, its
-//! webhooks, its mirrors, its exchanges and named queues, its SQS queues, and its users with their permissions and quotas.
+//! webhooks and schedules, its mirrors, its exchanges and named queues, its SQS queues, and its users with their permissions
+//! and quotas.
 //!
 //! Owns: the persisted records ([`record`]), the image that the replayed records build ([`image`]), the decisions that
 //! produce records ([`decide()`]), placement, planning ([`plan`]), and the table of topic settings.
@@ -31,6 +32,7 @@ pub mod quota;
 mod racks;
 pub mod record;
 mod restore;
+pub mod schedule;
 pub mod settings;
 mod shared_bucket;
 pub mod sqs;

@@ -24,6 +24,7 @@ use crate::group_config::GroupOverrides;
 use crate::mirror::{Mirror, Mirrored};
 use crate::node::{NodeRegistration, NodeState, Standing};
 use crate::quota::Quota;
+use crate::schedule::Schedule;
 use crate::settings::TopicSettings;
 use crate::sqs::{MoveProgress, SigningKey, SqsQueue};
 use crate::token::Token;
@@ -155,6 +156,13 @@ pub enum MetadataRecord {
     WebhookRemoved {
         name: String,
     },
+    /// This schedule exists.
+    ScheduleSet(Arc<Schedule>),
+    /// A schedule does not exist any more.
+    ScheduleRemoved {
+        topic: TopicName,
+        name: String,
+    },
     /// A virtual host, an exchange, a named queue or a binding is created or deleted.
     Topology(Change),
     /// An SQS queue exists with this definition.
@@ -196,10 +204,14 @@ pub enum MetadataRecord {
 }
 
 impl MetadataRecord {
-    /// Returns whether the record is about an exchange, a named queue, a binding, or the progress of a move task. These
-    /// are frequent, and they concern neither nodes, nor topics, nor logins.
+    /// Returns whether the record is about an exchange, a named queue, a binding, a schedule, or the progress of a move
+    /// task. These are frequent, and they concern neither nodes, nor topics, nor logins.
     pub const fn is_declaration(&self) -> bool {
-        matches!(self, Self::SqsMoveAdvanced(_)) || matches!(self, Self::Topology(change) if change.is_frequent())
+        match self {
+            Self::SqsMoveAdvanced(_) | Self::ScheduleSet(_) | Self::ScheduleRemoved { .. } => true,
+            Self::Topology(change) => change.is_frequent(),
+            _ => false,
+        }
     }
 }
 
@@ -249,6 +261,8 @@ oneof! {
         TopicReplicasGrown { topic = 1, replicas = 2 } = 70,
         AutopilotSet { is_on = 1 } = 71,
         NodeStandingSet { node = 1, standing = 2 } = 72,
+        ScheduleSet(schedule) = 75,
+        ScheduleRemoved { topic = 1, name = 2 } = 76,
     }
 }
 
@@ -344,6 +358,10 @@ impl fmt::Display for MetadataRecord {
             Self::TokenRemoved { .. } => write!(f, "token-removed"),
             Self::WebhookSet(Webhook { name, topic, .. }) => write!(f, "webhook-set name={name} topic={topic}"),
             Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
+            Self::ScheduleSet(it) => {
+                write!(f, "schedule-set topic={} name={} paused={}", it.topic, it.name, it.is_paused)
+            }
+            Self::ScheduleRemoved { topic, name } => write!(f, "schedule-removed topic={topic} name={name}"),
             Self::GroupConfigured { group, settings, .. } => write!(f, "group-configured group={group} {settings:?}"),
             Self::Topology(change) => change.fmt(f),
             Self::SqsQueueSet(queue) => write!(f, "sqs-queue-set name={} version={}", queue.name, queue.version),

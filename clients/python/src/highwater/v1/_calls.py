@@ -8,6 +8,7 @@ from highwater.v1 import produce_pb2
 from highwater.v1 import queue_pb2
 from highwater.v1 import read_pb2
 from highwater.v1 import routing_pb2
+from highwater.v1 import schedule_pb2
 from highwater.v1 import transaction_pb2
 
 
@@ -124,6 +125,11 @@ class AsyncAdmin(AsyncCaller):
     add_partitions_to_transaction = call("/highwater.v1.TransactionService/AddPartitionsToTransaction", transaction_pb2.AddPartitionsToTransactionRequest, transaction_pb2.AddPartitionsToTransactionResponse, "Adds partitions to the transaction, and opens it if necessary. The producer then sends transactional batches to them with ProduceService. In each transaction, the sequence numbers of a partition start at 0.", is_read_only=False)
     add_offsets_to_transaction = call("/highwater.v1.TransactionService/AddOffsetsToTransaction", transaction_pb2.AddOffsetsToTransactionRequest, transaction_pb2.AddOffsetsToTransactionResponse, "Adds offsets of a consumer group to the transaction, and opens it if necessary. After an error, abort.", is_read_only=False)
     end_transaction = call("/highwater.v1.TransactionService/EndTransaction", transaction_pb2.EndTransactionRequest, transaction_pb2.EndTransactionResponse, "Commits or aborts the transaction. Commit only after all its batches are acknowledged.", is_read_only=False)
+    set_schedule = call("/highwater.v1.ScheduleService/SetSchedule", schedule_pb2.SetScheduleRequest, schedule_pb2.SetScheduleResponse, "Creates or replaces a schedule. One whose timing is unchanged keeps its next time.", is_read_only=False)
+    describe_schedule = call("/highwater.v1.ScheduleService/DescribeSchedule", schedule_pb2.DescribeScheduleRequest, schedule_pb2.DescribeScheduleResponse, "Describes a schedule, with its next times and its last runs.", is_read_only=True)
+    list_schedules = call("/highwater.v1.ScheduleService/ListSchedules", schedule_pb2.ListSchedulesRequest, schedule_pb2.ListSchedulesResponse, "Lists the schedules of the topics that the client may describe.", is_read_only=True)
+    pause_schedule = call("/highwater.v1.ScheduleService/PauseSchedule", schedule_pb2.PauseScheduleRequest, schedule_pb2.PauseScheduleResponse, "Pauses or resumes a schedule. The occurrences of a pause are not caught up.", is_read_only=False)
+    delete_schedule = call("/highwater.v1.ScheduleService/DeleteSchedule", schedule_pb2.DeleteScheduleRequest, schedule_pb2.DeleteScheduleResponse, "Deletes a schedule. The messages that it has stored stay.", is_read_only=False)
 
 
 class Admin(Caller):
@@ -239,3 +245,8 @@ class Admin(Caller):
     add_partitions_to_transaction = blocking(AsyncAdmin.add_partitions_to_transaction)
     add_offsets_to_transaction = blocking(AsyncAdmin.add_offsets_to_transaction)
     end_transaction = blocking(AsyncAdmin.end_transaction)
+    set_schedule = blocking(AsyncAdmin.set_schedule)
+    describe_schedule = blocking(AsyncAdmin.describe_schedule)
+    list_schedules = blocking(AsyncAdmin.list_schedules)
+    pause_schedule = blocking(AsyncAdmin.pause_schedule)
+    delete_schedule = blocking(AsyncAdmin.delete_schedule)

@@ -202,6 +202,17 @@ needs! {
     TestWebhookRequest(_) about(it) format!("webhook:{}", it.name) => [Access::cluster(Alter)];
     RotateWebhookSecretRequest(_) about(it) format!("webhook:{}", it.name) => [Access::cluster(Alter)];
 
+    // Changing the schedule of another user also takes `Alter`.
+    SetScheduleRequest(it) about(it) format!("schedule:{}", it.name) => [Access::topic(Write, &it.topic)];
+    PauseScheduleRequest(it) about(it) format!("schedule:{} paused:{}", it.name, !it.resume)
+        => [Access::topic(Write, &it.topic)];
+    DeleteScheduleRequest(it) about(it) format!("schedule:{}", it.name) => [Access::topic(Write, &it.topic)];
+    DescribeScheduleRequest(it) => [Access::topic(Describe, &it.topic)];
+    ListSchedulesRequest(it) => match it.topic.as_str() {
+        "" => Vec::new(),
+        topic => vec![Access::topic(Describe, topic)],
+    };
+
     ListTransactionsRequest(_) => [];
     DescribeTransactionRequest(it) => [Access::transactional_id(Describe, &it.transactional_id)];
     AbortTransactionRequest(_) about(it) format!("abort the transaction of {}", it.transactional_id)
@@ -238,7 +249,8 @@ pub(crate) fn is_change(action: &str, access: &Access<'_>) -> bool {
     let is_seek = access.resource == highwater_types::ResourceKind::Group
         && (action.ends_with("seek_group") || action == "alter_share_offsets");
     let is_binding = access.operation == Read && matches!(action, "bind" | "unbind");
-    is_seek || is_binding || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
+    let is_of_schedule = access.operation == Write && action.ends_with("_schedule");
+    is_seek || is_binding || is_of_schedule || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
 }
 
 /// Returns what it takes to do something to a group's offsets in some topics.

@@ -46,6 +46,9 @@ macro_rules! subject_of {
     (MirrorService, $service:expr) => {
         $service.mirrors()
     };
+    (ScheduleService, $service:expr) => {
+        $service.schedules()
+    };
     ($other:ident, $service:expr) => {
         $service
     };

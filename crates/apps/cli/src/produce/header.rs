@@ -8,23 +8,23 @@ use crate::position::parse_ms;
 
 /// A header that is added to every record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Header {
-    pub(super) name: String,
-    pub(super) value: String,
+pub(crate) struct Header {
+    pub(crate) name: String,
+    pub(crate) value: String,
     /// The name as the user typed it, if queue groups would not recognize it.
     typed: Option<String>,
 }
 
 impl Header {
     /// Returns a remark for the user if the name was changed.
-    pub(super) fn remark(&self) -> Option<String> {
+    pub(crate) fn remark(&self) -> Option<String> {
         let typed = self.typed.as_ref()?;
         Some(format!("header {typed} is sent as {}, the name that queue groups use", self.name))
     }
 }
 
 /// Parses `NAME=VALUE`.
-pub(super) fn parse_header(text: &str) -> Result<Header, String> {
+pub(crate) fn parse_header(text: &str) -> Result<Header, String> {
     let KeyValue { key, value } = text.parse().map_err(|_| "it must have the form NAME=VALUE".to_owned())?;
     let known = check_header(&key, &value).map_err(|forms| format!("queue groups use the header {key}: {forms}"))?;
     match known {

@@ -14,8 +14,19 @@ use std::{env, fs};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
 
-const PUBLIC_FILES: [&str; 10] =
-    ["common", "produce", "read", "admin", "group", "queue", "routing", "operator", "mirror", "transaction"];
+const PUBLIC_FILES: [&str; 11] = [
+    "common",
+    "produce",
+    "read",
+    "admin",
+    "group",
+    "queue",
+    "routing",
+    "operator",
+    "mirror",
+    "transaction",
+    "schedule",
+];
 
 #[test]
 fn the_generated_code_is_current() -> Result {

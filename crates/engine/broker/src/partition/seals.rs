@@ -11,9 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
-use highwater_groups::queue::notes::Note;
-use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
-use highwater_storage::EntryKind;
+use highwater_groups::queue::QueuesImage;
 use highwater_types::Term;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -102,7 +100,7 @@ impl PartitionHandle {
     /// When this replica does not lead. The seal may exist nevertheless.
     pub async fn add_seal(&self, id: u64) -> Result<(), DeleteError> {
         let term = self.leading_term()?;
-        self.write_seals(term, vec![(key_of(id), Some(Bytes::from_static(b"1")))]).await?;
+        self.write_notes_in(term, vec![(key_of(id), Some(Bytes::from_static(b"1")))]).await?;
         let mut state = self.seals.state.subscribe();
         let is_sealed = tokio::select! {
             state = state.wait_for(|state| state.is_quiet || !state.is_sealed()) => state.is_ok_and(|state| state.is_quiet),
@@ -136,7 +134,7 @@ impl PartitionHandle {
         if controller.every_image().borrow().topic_by_id(topic).is_none() {
             return Ok(());
         }
-        self.write_seals(term, keys.into_iter().map(|key| (key, None)).collect()).await
+        self.write_notes_in(term, keys.into_iter().map(|key| (key, None)).collect()).await
     }
 
     pub(super) fn is_sealed(&self) -> bool {
@@ -153,12 +151,6 @@ impl PartitionHandle {
             return Err(DeleteError::NotLeader { leader: led.other_leader() });
         }
         Ok(led.term)
-    }
-
-    /// Seals concern no lease, so they need not pass through the task of the queues.
-    async fn write_seals(&self, term: Term, notes: Vec<Note>) -> Result<(), DeleteError> {
-        let payload = record::encode(&[QueueRecord::of_partition(Change::Noted { notes })]);
-        self.own_entries.commit(&self.reader, term, EntryKind::GroupDelta, payload).await
     }
 }
 

@@ -26,7 +26,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_groups::queue::{Change, QueuesImage, record};
+use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
 use highwater_groups::transaction::Transaction;
 use highwater_storage::{Entry, EntryKind, file_buffer};
 use highwater_tier::Catalog;
@@ -39,6 +39,7 @@ use super::gaps::{Gaps, SharedGaps};
 use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
 use super::open_since::OpenSince;
 use super::producers::{ProducerLimits, Producers, codec};
+use super::receipts;
 use super::remote::SharedCatalog;
 use super::seals::Seals;
 use super::transactions::{self, SharedTransactions, Transactions};
@@ -98,6 +99,8 @@ pub(super) struct PartitionState {
     /// `None` where the state is only decoded.
     open_since: Option<OpenSince>,
     seals: Option<Seals>,
+    /// Follows from the notes, so that a batch need not lock them.
+    has_waiting_receipts: bool,
     /// The partition's name in log messages.
     name: String,
     memory: Account,
@@ -122,6 +125,7 @@ impl PartitionState {
             catalog: SharedCatalog::default(),
             open_since: None,
             seals: None,
+            has_waiting_receipts: false,
             name: String::new(),
             memory: Account::default(),
             queue_memory: ImageCharges::default(),
@@ -171,6 +175,22 @@ impl PartitionState {
         let mut producers = self.producers.lock();
         change(&mut producers);
         self.memory.set(Part::Producers, producers.bytes());
+    }
+
+    fn apply_to_queues(&mut self, entry: &Entry, records: &[QueueRecord]) {
+        let mut queues = self.queues.lock();
+        if queues.replay_entry(entry.id.index, records) {
+            queues.count_saved_in_log(entry.base_offset, records);
+            self.count(&queues);
+            self.queue_memory.update(&queues, records.iter().map(|record| &record.group));
+        }
+        if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
+            self.deleted_below.follow(queues.erased());
+        }
+        if records.iter().any(|record| matches!(record.change, Change::Noted { .. } | Change::Following { .. })) {
+            self.seals.iter().for_each(|seals| seals.follow(&queues));
+            self.has_waiting_receipts = receipts::are_waiting(&queues);
+        }
     }
 
     /// Splits off the gaps.
@@ -274,6 +294,11 @@ impl GroupState for PartitionState {
                 planted::pass(Site::Apply, &self.name);
                 let crc = (!header.is_compacted()).then_some(header.crc);
                 self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
+                if std::mem::take(&mut self.has_waiting_receipts) {
+                    let mut queues = self.queues.lock();
+                    receipts::apply_batch(&mut queues, entry, crc).map_err(|error| fails(error.to_string()))?;
+                    self.count(&queues);
+                }
                 let offsets = OffsetRange::new(entry.base_offset, entry.next_offset());
                 match has_counted_holes(&header, &entry.payload) {
                     true => self.transactions.lock().add_sparse(offsets, header.record_count),
@@ -305,19 +330,7 @@ impl GroupState for PartitionState {
             }
             EntryKind::GroupDelta => {
                 let records = record::decode(&entry.payload).map_err(|error| fails(error.to_string()))?;
-                let mut queues = self.queues.lock();
-                if queues.replay_entry(entry.id.index, &records) {
-                    queues.count_saved_in_log(entry.base_offset, &records);
-                    self.count(&queues);
-                    self.queue_memory.update(&queues, records.iter().map(|record| &record.group));
-                }
-                if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
-                    self.deleted_below.follow(queues.erased());
-                }
-                if records.iter().any(|record| matches!(record.change, Change::Noted { .. } | Change::Following { .. }))
-                {
-                    self.seals.iter().for_each(|seals| seals.follow(&queues));
-                }
+                self.apply_to_queues(entry, &records);
             }
             EntryKind::RecordsDeleted => {
                 let unknown = || fails("unknown format of a deletion entry; upgrade highwater".to_owned());
@@ -376,6 +389,7 @@ impl GroupState for PartitionState {
         planted::pass(Site::LoadState, &self.name);
         self.deleted_below.follow(queues.erased());
         self.seals.iter().for_each(|seals| seals.follow(&queues));
+        self.has_waiting_receipts = receipts::are_waiting(&queues);
         self.count(&queues);
         self.queue_memory = ImageCharges::new(&self.memory, &queues);
         self.memory.set(Part::Keys, keys.bytes());
@@ -393,7 +407,7 @@ impl GroupState for PartitionState {
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::{GroupId, QueueRecord};
+    use highwater_groups::queue::GroupId;
     use highwater_types::{EntryId, LogIndex, Term};
 
     use super::*;

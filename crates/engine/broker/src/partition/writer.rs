@@ -21,9 +21,11 @@
 //! - Disk space is reserved before anything is proposed: a full disk is a definite refusal, never a failed append.
 
 mod changes;
+mod conditions;
 mod election;
 mod keys;
 mod order;
+mod receipts;
 mod room;
 mod transactions;
 
@@ -31,7 +33,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::transaction::Transaction;
 use highwater_storage::log::APPEND_BYTES_MAX;
 use highwater_storage::{EntryKind, Log, framed_bytes};
 use highwater_types::batch::ValidBatch;
@@ -41,6 +42,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+pub use self::conditions::{Conditions, FirstSequence};
 use self::election::Election;
 use self::room::Refusals;
 pub use self::room::Room;
@@ -58,6 +60,7 @@ use super::ticket::Reply;
 use super::transactions::{Newest, SharedTransactions};
 use crate::clock::Clock;
 use crate::planted::{self, Site};
+use crate::queues::SharedQueues;
 use crate::raft::{
     Appended, Committed, InFlightProposals, Leadership, Proposal, ProposalGuard, ProposeError, ProposeTicket, Replica,
 };
@@ -90,33 +93,6 @@ pub(super) struct Append {
     pub(super) conditions: Conditions,
 }
 
-/// What a batch is judged by, besides its header.
-#[derive(Debug, Default)]
-pub struct Conditions {
-    /// The rule for an unknown producer.
-    pub first_sequence: FirstSequence,
-    /// The name under which the batch is stored once.
-    pub key: Option<IdempotencyKey>,
-    /// The transaction in which its coordinator allows the batch.
-    pub transaction: Option<Transaction>,
-    /// The rules for a full disk.
-    pub room: Room,
-    /// The only term in which it may be stored, because its sender has judged it by the log of that term.
-    pub term: Option<Term>,
-    /// The only offset at which it may be stored, because it is the copy of a batch with that offset.
-    pub at: Option<Offset>,
-}
-
-/// The first sequence that the partition accepts from an idempotent producer that it does not know.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FirstSequence {
-    /// Sequence 0; any other one is refused.
-    #[default]
-    Zero,
-    /// Any sequence, once it is clear that no earlier batch is missing: Kafka's rule.
-    Any,
-}
-
 /// The writer's task.
 pub(super) struct Writer {
     replica: Replica,
@@ -133,6 +109,7 @@ pub(super) struct Writer {
     election: Election,
     producers: SharedProducers,
     keys: SharedKeys,
+    queues: SharedQueues,
     memory: Account,
     transactions: SharedTransactions,
     queue: mpsc::Receiver<Box<Append>>,
@@ -149,6 +126,8 @@ pub(super) struct Writer {
     in_flight_transactions: HashMap<ProducerId, (Newest, u64)>,
     /// The offset behind the batches in flight, if all of them have named their own.
     in_flight_end: Option<Offset>,
+    /// The number of the batch in flight that has receipts.
+    in_flight_receipts: Option<u64>,
     retries: Retries,
     /// The term in which this replica leads, and when it began.
     serves_since: Option<(Term, Instant)>,
@@ -203,6 +182,7 @@ impl Writer {
             clock,
             producers,
             keys,
+            queues: reader.queues.clone(),
             memory: reader.memory.clone(),
             transactions: reader.transactions.clone(),
             queue,
@@ -214,6 +194,7 @@ impl Writer {
             in_flight_keys: HashMap::new(),
             in_flight_transactions: HashMap::new(),
             in_flight_end: None,
+            in_flight_receipts: None,
             retries: Retries::default(),
             serves_since: None,
             refused_at: None,
@@ -279,6 +260,7 @@ impl Writer {
                 let is_late = append.conditions.term.is_some_and(|term| term != led.term);
                 let refusal = refusals.apply_to(&append).or(is_late.then_some(AppendError::NotLeader { leader: None }));
                 let refusal = refusal.or_else(|| self.check_place(append.conditions.at, accepted.is_empty()));
+                let refusal = refusal.or_else(|| self.check_receipts(append.conditions.receipts.as_deref()?));
                 if let Some(append) = self.judge(&producers, *append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }
@@ -323,6 +305,7 @@ impl Writer {
             self.in_flight_keys.clear();
             self.in_flight_transactions.clear();
             self.in_flight_end = None;
+            self.in_flight_receipts = None;
             self.guard = ProposalGuard::default();
         }
         self.led = led;
@@ -378,11 +361,16 @@ impl Writer {
 
     /// Notes a batch as in flight, and adds its entries to those that are to be proposed.
     fn accept(&mut self, producers: &Producers, append: Append, accepted: &mut Vec<Accepted>) {
-        let Append { batch, reply, on_append, conditions: Conditions { key, transaction, at, .. } } = append;
+        let Append { batch, reply, on_append, conditions: Conditions { key, transaction, at, receipts, .. } } = append;
         self.in_flight_end = at.map(|at| at.saturating_add(u64::from(batch.header().last_offset_delta) + 1));
         accepted.extend(transaction.and_then(|transaction| self.accept_beginning(&transaction)));
         accepted.extend(key.map(|key| self.accept_key(key, batch.header().crc)));
+        let has_receipts = receipts.is_some();
+        accepted.extend(receipts.map(|receipts| self.accept_receipts(*receipts, batch.header().crc)));
         let (stamped, number) = (Stamped::of(batch.header()), self.pending.accept(reply));
+        if has_receipts {
+            self.in_flight_receipts = Some(number);
+        }
         if let Some(stamped) = stamped {
             self.in_flight_producers.accept(producers, stamped, number);
         }
@@ -420,6 +408,7 @@ impl Writer {
     /// Settles the oldest batch in flight.
     fn settle(&mut self, identity: Identity, outcome: Result<Committed, ProposeError>) {
         self.space.claim(Writes::Records, self.in_flight.bytes());
+        self.in_flight_receipts.take_if(|number| *number == identity.number);
         if let Some(key) = identity.key {
             self.settle_key(key, identity.number);
         }
@@ -482,7 +471,8 @@ impl Writer {
 }
 
 fn framed(append: &Append) -> u64 {
-    let Conditions { key, transaction, .. } = &append.conditions;
+    let Conditions { key, transaction, receipts, .. } = &append.conditions;
     let beginning = transaction.as_ref().map_or(0, |begun| framed_bytes(begun.id.as_str().len() + 64));
-    framed_bytes(append.batch.bytes().len()) + key.map_or(0, |_| framed_bytes(ENTRY_BYTES)) + beginning
+    let receipts = receipts.as_ref().map_or(0, |receipts| framed_bytes(receipts.entry_bytes()));
+    framed_bytes(append.batch.bytes().len()) + key.map_or(0, |_| framed_bytes(ENTRY_BYTES)) + beginning + receipts
 }

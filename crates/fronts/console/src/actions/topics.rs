@@ -2,11 +2,11 @@
 
 use highwater_proto::v1;
 use highwater_service::Publish;
-use highwater_web::message::parse_header;
 use highwater_web::problem::Result;
 use maud::html;
 use serde::Deserialize;
 
+use super::typed_message::TypedMessage;
 use crate::action::{Action, Preview};
 use crate::client::Client;
 use crate::command::Command;
@@ -149,7 +149,7 @@ impl Action for DeleteTopic {
             .unwrap_or_default();
         let count = topic.partitions.iter().map(|it| it.records).sum::<Option<u64>>();
         let messages = count.map_or_else(|| "messages".to_owned(), |count| counted(count, "message"));
-        let body = html! { p.notice.bad { b { (self.topic) } " is deleted permanently, with its " (messages) ", queues and webhooks." } };
+        let body = html! { p.notice.bad { b { (self.topic) } " is deleted permanently, with its " (messages) ", queues, schedules and webhooks." } };
         Ok(Some(Preview { order: "Delete the topic".to_owned(), body }))
     }
 
@@ -168,13 +168,8 @@ pub(crate) struct SendMessage {
 }
 
 impl SendMessage {
-    /// Browsers send every line break as two bytes.
-    fn value(&self) -> String {
-        self.value.replace("\r\n", "\n")
-    }
-
-    fn headers(&self) -> impl Iterator<Item = &str> {
-        self.headers.lines().map(str::trim).filter(|line| !line.is_empty())
+    fn message(&self) -> TypedMessage<'_> {
+        TypedMessage { key: &self.key, value: &self.value, headers: &self.headers }
     }
 }
 
@@ -183,8 +178,7 @@ impl Action for SendMessage {
     const SECTION: Section = Section::Topics;
 
     fn command(&self) -> String {
-        let command = Command::new("produce", &[&self.topic, &self.value()]).option("key", &self.key);
-        self.headers().fold(command, |command, header| command.option("header", header)).line()
+        self.message().with_options(Command::new("produce", &[&self.topic, &self.message().value()])).line()
     }
 
     fn next(&self) -> String {
@@ -192,12 +186,7 @@ impl Action for SendMessage {
     }
 
     async fn run(&self, client: &Client) -> Result<String> {
-        let (key, headers) = (
-            (!self.key.is_empty()).then(|| self.key.clone().into()),
-            self.headers().map(parse_header).collect::<Result<_>>()?,
-        );
-        let messages =
-            vec![(None, v1::Record { key, value: Some(self.value().into()), headers, ..Default::default() })];
+        let messages = vec![(None, self.message().record()?)];
         let permit = client.budget(highwater_service::Budget::ProduceRequests).acquire(self.value.len()).await?;
         let sent = client
             .publish_one(Publish { topic: self.topic.clone(), messages, idempotency_key: String::new(), permit })

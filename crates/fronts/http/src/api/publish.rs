@@ -1,6 +1,6 @@
 //! Publishes one message, whose value is the body, or many.
 
-mod batch;
+pub(super) mod batch;
 
 use axum::body::Body;
 use axum::extract::Request;

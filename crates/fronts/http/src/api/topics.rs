@@ -164,7 +164,7 @@ pub(super) async fn describe_topic(client: Client, Path(topic): Path<String>) ->
     Ok(Json(Topic::new(answer.topic, answer.config)))
 }
 
-/// Deletes a topic with its messages, queue groups and webhooks.
+/// Deletes a topic with its messages, queue groups, schedules and webhooks.
 #[utoipa::path(
     delete, path = "/v1/topics/{topic}", tag = "topics", params(("topic" = String, Path)),
     responses((status = 204, description = "Deleted.")),

@@ -9,6 +9,7 @@ use crate::group_config::{CONFIGURED_GROUPS_MAX, GroupSettingError};
 use crate::node::NodeState;
 use crate::placement::PlacementError;
 use crate::quota::QUOTAS_MAX;
+use crate::schedule::SCHEDULES_BYTES_MAX;
 use crate::settings::SettingError;
 use crate::token::TOKENS_MAX;
 use crate::user::{ROLES_MAX, USERS_MAX};
@@ -235,6 +236,14 @@ pub enum CommandError {
     UnknownWebhook { name: String },
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,
+    #[error("the schedule {name:?} is invalid: {reason}")]
+    InvalidSchedule { name: String, reason: String },
+    #[error("topic '{topic}' has no schedule {name:?}; 'highwater schedule list' shows those that exist")]
+    UnknownSchedule { topic: TopicName, name: String },
+    #[error("the schedules of the cluster have reached the limit of {} MiB; delete unused ones", SCHEDULES_BYTES_MAX >> 20)]
+    TooManySchedules,
+    #[error("{holder} has its share of the {} MiB for schedules; delete unused ones", SCHEDULES_BYTES_MAX >> 20)]
+    ScheduleShare { holder: crate::TopicHolder },
     #[error(transparent)]
     GroupSetting(#[from] GroupSettingError),
     #[error("the cluster has reached the limit of {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
@@ -275,7 +284,9 @@ impl CommandError {
         match self {
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
-            Self::NotRestorable { .. } | Self::UnknownMirror { .. } => ErrorCode::UnknownResource,
+            Self::NotRestorable { .. } | Self::UnknownMirror { .. } | Self::UnknownSchedule { .. } => {
+                ErrorCode::UnknownResource
+            }
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
             Self::Setting(_) | Self::GroupSetting(_) => ErrorCode::InvalidConfig,
             Self::Placement(PlacementError::TooFewNodes { .. } | PlacementError::TooFewAlive { .. })

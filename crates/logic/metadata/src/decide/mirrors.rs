@@ -113,6 +113,7 @@ fn create(image: &MetadataImage, new: &Mirror) -> Result<Decision, CommandError>
             MetadataRecord::QuotaSet(_) => "quotas",
             MetadataRecord::GroupConfigured { .. } => "settings of groups",
             MetadataRecord::WebhookSet(_) => "webhooks",
+            MetadataRecord::ScheduleSet(_) => "schedules",
             MetadataRecord::SqsQueueSet(_) => "SQS queues",
             _ => "virtual hosts, exchanges, policies, AMQP queues or SNS topics",
         };

@@ -43,6 +43,7 @@ struct Snapshot {
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
     webhooks: Vec<Webhook>,
+    schedules: Vec<Arc<crate::schedule::Schedule>>,
     mirrors: Vec<Arc<crate::mirror::Mirror>>,
     topology: Vec<Change>,
     sqs_queues: Vec<Arc<SqsQueue>>,
@@ -56,7 +57,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
-        group_creators = 26, signing_key = 27, mirrors = 28, permissions = 29, has_autopilot = 30,
+        group_creators = 26, signing_key = 27, mirrors = 28, permissions = 29, has_autopilot = 30, schedules = 31,
     }
 }
 
@@ -94,6 +95,7 @@ impl MetadataImage {
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
             webhooks: self.webhooks().cloned().collect(),
+            schedules: self.schedules.iter().cloned().collect(),
             mirrors: self.mirrors().cloned().collect(),
             topology: self.topology.to_changes(),
             sqs_queues: self.sqs_queues().cloned().collect(),
@@ -151,6 +153,7 @@ impl MetadataImage {
         }
         snapshot.topology.iter().for_each(|change| image.topology.apply(change));
         snapshot.sqs_queues.iter().for_each(|queue| image.set_sqs_queue(queue));
+        snapshot.schedules.iter().for_each(|schedule| image.set_schedule(schedule));
         snapshot.permissions.iter().for_each(|permission| image.permissions.set(permission));
         Ok(image)
     }

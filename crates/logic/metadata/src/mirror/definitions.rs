@@ -52,6 +52,8 @@ impl Mirror {
             | MetadataRecord::SqsQueueDeleted { .. }
             | MetadataRecord::SqsMoveAdvanced(_)
             | MetadataRecord::SigningKeySet(_)
+            | MetadataRecord::ScheduleSet(_)
+            | MetadataRecord::ScheduleRemoved { .. }
             | MetadataRecord::WebhookSet(_)
             | MetadataRecord::WebhookRemoved { .. } => None,
             _ => return false,
@@ -80,6 +82,7 @@ impl Mirror {
         records.extend(image.topology().to_changes().into_iter().map(MetadataRecord::Topology));
         records.extend(image.permissions().iter().cloned().map(MetadataRecord::PermissionSet));
         records.extend(image.webhooks().cloned().map(MetadataRecord::WebhookSet));
+        records.extend(image.schedules().iter().cloned().map(MetadataRecord::ScheduleSet));
         records.retain(|record| self.is_definition(image, record));
         records
     }
@@ -116,6 +119,7 @@ fn for_copies(
             record
         }
         MetadataRecord::WebhookSet(webhook) => copies.get(&source.topic(&webhook.topic)?.id).and(Some(record))?,
+        MetadataRecord::ScheduleSet(schedule) => copies.get(&source.topic(&schedule.topic)?.id).and(Some(record))?,
         _ => record,
     })
 }
@@ -134,6 +138,9 @@ pub(crate) fn inverse(record: &MetadataRecord) -> Option<MetadataRecord> {
         }
         MetadataRecord::SqsQueueSet(queue) => MetadataRecord::SqsQueueDeleted { name: queue.name.clone() },
         MetadataRecord::WebhookSet(webhook) => MetadataRecord::WebhookRemoved { name: webhook.name },
+        MetadataRecord::ScheduleSet(schedule) => {
+            MetadataRecord::ScheduleRemoved { topic: schedule.topic.clone(), name: schedule.name.clone() }
+        }
         MetadataRecord::Topology(change) => MetadataRecord::Topology(match change {
             Change::VhostCreated(name) => Change::VhostDeleted(name),
             Change::VhostConfigured { name, .. } => {

@@ -38,7 +38,7 @@ pub(super) struct Batch<'a> {
 /// A message to publish. A message that a read has returned can be given as it is.
 #[derive(ToSchema)]
 #[expect(dead_code, reason = "only the specification uses it: `JsonMessage` is shared with the command line")]
-pub(super) struct NewMessage {
+pub(in crate::api) struct NewMessage {
     /// Text, or `{"base64": "…"}`.
     key: Option<serde_json::Value>,
     partition: Option<u32>,
@@ -86,7 +86,11 @@ fn lines(text: &[u8]) -> Result<Vec<JsonMessage<'_>>> {
     Ok(list.messages)
 }
 
-fn record(message: JsonMessage<'_>, body: &Bytes, trace: &[v1::Header]) -> Result<(Option<u32>, v1::Record)> {
+pub(in crate::api) fn record(
+    message: JsonMessage<'_>,
+    body: &Bytes,
+    trace: &[v1::Header],
+) -> Result<(Option<u32>, v1::Record)> {
     let content = message.value().map_err(Problem::invalid)?;
     let (value, content_type) = content.map(|content| value::from_content(body, content)).unzip();
     let (is_copy, mut headers) = (message.is_copy(), Vec::new());

@@ -22,6 +22,11 @@ impl QueuesImage {
         self.source_end
     }
 
+    /// Returns the offset before which the records are those of a cluster from which this one has taken over.
+    pub const fn copied_below(&self) -> Offset {
+        self.delivered_below
+    }
+
     /// Returns the records that make this image like that of the source, without its leases. Only records below `log_end`
     /// are erased, because the others would be counted as missing twice if they were never copied.
     pub fn changes_toward(&self, source: &Self, log_end: Offset) -> Vec<QueueRecord> {

@@ -1,0 +1,163 @@
+//! The list of schedules, and the page of one with its next times and its last runs.
+
+use std::time::Duration;
+
+use highwater_notation::text::{exact_duration, lossy};
+use highwater_proto::v1;
+use highwater_web::problem::Result;
+use highwater_web::schedules::outcome_of;
+use maud::{Markup, html};
+use serde::Deserialize;
+
+use super::Topic;
+use crate::action::{folded_form, form};
+use crate::actions::{DeleteSchedule, PauseSchedule, SetSchedule};
+use crate::layout::Section;
+use crate::page::{Page, View, Visit};
+use crate::widgets::{List, address, counted, empty, figures, number, or_dash, sentence, table, time};
+
+#[derive(Deserialize)]
+pub(crate) struct Schedules {}
+
+impl Page for Schedules {
+    const PATH: &'static str = "/console/schedules";
+    const SECTION: Section = Section::Schedules;
+
+    async fn view(self, visit: &Visit) -> Result<View> {
+        let mut answer = visit.client.list_schedules(v1::ListSchedulesRequest::default()).await?;
+        let mut schedules = answer.schedules;
+        while !answer.next_page.is_empty() {
+            let request = v1::ListSchedulesRequest { topic: String::new(), page: answer.next_page };
+            answer = visit.client.list_schedules(request).await?;
+            schedules.extend(answer.schedules);
+        }
+        let list = List::<v1::Schedule> {
+            name: "Schedules",
+            columns: &[("Schedule", None), ("Topic", None), ("When", None), ("Next", None)],
+            text: |schedule| format!("{} {}", schedule.name, schedule.topic),
+            when_empty: html! { "There are no schedules yet. A schedule stores a message in a topic at recurring times." },
+        };
+        let list = list.show(visit, schedules, |schedule| {
+            html! {
+                td {
+                    a href=(Schedule::address(&schedule.topic, &schedule.name)) { (schedule.name) }
+                    @if schedule.is_paused { " " span.badge.warn { "paused" } }
+                }
+                td { (Topic::link(visit, &schedule.topic)) }
+                td.wide { (timing(schedule)) }
+                td.whole { (or_dash(schedule.next.first().map(|next| time(next.timestamp_ms)))) }
+            }
+        });
+        Ok(View::new(
+            "Schedules",
+            html! { (folded_form::<SetSchedule>(visit, "Set a schedule", &[], fields())) (list) },
+        ))
+    }
+}
+
+fn fields() -> Markup {
+    html! {
+        label { "Topic" input name="topic" required autocapitalize="none"; }
+        label { "Name" input name="name" required autocapitalize="none"; }
+        label { "Cron expression" input name="cron" placeholder="30 2 * * mon-fri" autocapitalize="none"; }
+        label { "Or an interval" input name="every" placeholder="15m" autocapitalize="none"; }
+        label { "Time zone" input name="time_zone" placeholder="UTC"; }
+        label { "Occurrences to catch up" input name="catch_up" type="number" min="0" max="1000" placeholder="1"; }
+        label {
+            "While the last message is unfinished"
+            select name="skip_overlap" { option value="false" { "store the next" } option value="true" { "skip the next" } }
+        }
+        label.full { "Value" textarea name="value" rows="2" {} }
+        label { "Key" input name="key" autocapitalize="none"; }
+        label { "Headers, one per line" textarea name="headers" rows="1" placeholder="priority=5" {} }
+    }
+}
+
+fn timing(schedule: &v1::Schedule) -> Markup {
+    html! {
+        @if schedule.cron.is_empty() { "every " (exact_duration(Duration::from_millis(schedule.interval_ms))) }
+        @else { code { (schedule.cron) } }
+        span.muted { " (" (schedule.time_zone) ")" }
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Schedule {
+    topic: String,
+    name: String,
+}
+
+impl Page for Schedule {
+    const PATH: &'static str = "/console/schedule";
+    const SECTION: Section = Section::Schedules;
+
+    async fn view(self, visit: &Visit) -> Result<View> {
+        let request = v1::DescribeScheduleRequest { topic: self.topic.clone(), name: self.name.clone() };
+        let mut described = visit.client.describe_schedule(request).await?;
+        let schedule = described.schedule.take().unwrap_or_default();
+        let fixed = [("topic", self.topic.as_str()), ("name", self.name.as_str())];
+        let steered = [("resume", if schedule.is_paused { "true" } else { "false" })];
+        let steer = html! { button { @if schedule.is_paused { "Resume" } @else { "Pause" } } };
+        let body = html! {
+            p { "Stores a message in " (Topic::link(visit, &self.topic)) ": " (timing(&schedule)) }
+            (settings(&schedule))
+            .row {
+                (form::<PauseSchedule>(visit, &[fixed.as_slice(), &steered].concat(), steer))
+                (form::<DeleteSchedule>(visit, &fixed, html! { button { "Delete…" } }))
+            }
+            #state data-live { (state(&schedule, &described)) }
+        };
+        Ok(View::new(format!("Schedule {}", self.name), body))
+    }
+}
+
+impl Schedule {
+    pub(crate) fn address(topic: &str, name: &str) -> String {
+        address(Self::PATH, &[("topic", topic), ("name", name)])
+    }
+}
+
+fn settings(schedule: &v1::Schedule) -> Markup {
+    html! {
+        p {
+            "After an outage, it catches up " (counted(schedule.catch_up.into(), "occurrence")) "."
+            @if schedule.skip_overlap { " It skips an occurrence while the last message is unfinished." }
+            @if !schedule.owner.is_empty() { " It writes with the permissions of " b { (schedule.owner) } "." }
+        }
+        @if let Some(record) = &schedule.record {
+            p {
+                @if let Some(key) = &record.key { "Key: " code { (lossy(key)) } " " }
+                @for header in &record.headers { "Header: " code { (header.name) "=" (lossy(header.value())) } " " }
+                @if record.value().is_empty() { "The value is empty." } @else { "Value: " code { (lossy(record.value())) } }
+            }
+        }
+    }
+}
+
+fn state(schedule: &v1::Schedule, described: &v1::DescribeScheduleResponse) -> Markup {
+    let runs = html! {
+        @for run in &described.runs {
+            tr {
+                td.whole { (or_dash(run.planned.as_ref().map(|planned| &planned.local))) }
+                td { span.badge.good[run.offset.is_some()].warn[run.offset.is_none()] { (outcome_of(run)) } }
+                td { (number(run.occurrences)) }
+                td { (or_dash(run.offset.map(|offset| format!("{} / {offset}", schedule.partition)))) }
+            }
+        }
+    };
+    html! {
+        @if !described.problem.is_empty() { p.notice.warn { "It stores no messages. " (sentence(&described.problem)) } }
+        (figures(&[
+            ("Stored", &number(described.stored)),
+            ("Missed", &number(described.missed)),
+            ("Skipped", &number(described.skipped)),
+            ("Refused", &number(described.refused)),
+        ]))
+        h2 { "Next times" }
+        @if schedule.is_paused { (empty("The schedule is paused.")) }
+        @else { ul { @for next in &schedule.next { li { (next.local) } } } }
+        h2 { "Last runs" }
+        @if described.runs.is_empty() { (empty("No runs yet.")) }
+        @else { (table("Last runs", &["Planned", "Outcome", "Occurrences", "Partition / offset"], runs)) }
+    }
+}
