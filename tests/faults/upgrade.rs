@@ -158,6 +158,9 @@ fn refuses_limits(new: &Path, scene: &Scene) {
         (1, "queue set throttled -g g --rate 1/s", "upgrade all nodes"),
         (1, "queue tenant throttled a -g g --concurrency 1", "upgrade all nodes"),
         (3, "queue set throttled -g g --rate 1/s", "too old"),
+        (1, "queue set throttled -g g --replace-within 1m", "upgrade all nodes"),
+        (3, "queue set throttled -g g --replace-within 1m", "too old"),
+        (1, "schedule set throttled tick --every 1s", "upgrade all nodes"),
     ] {
         let refused = run(node, line);
         assert!(refused.code != Some(0) && refused.stderr.contains(reason), "{line}: {refused:?}");

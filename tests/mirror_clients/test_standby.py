@@ -5,6 +5,7 @@ import math
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
 import pytest
 
@@ -234,6 +235,30 @@ def test_a_deleted_queue_holds_up_no_promotion(start):
     queue.queue.delete_queue()
     mirror.run("promote")
     assert queue.name not in mirror.nodes.command("topic list")
+
+
+def test_a_standby_runs_schedules_only_after_a_failover_and_repeats_no_occurrence(start):
+    source, mirror = start(1), Mirror(start(1), "timed")
+    source.command("topic create ticks --partitions 1")
+    source.command("schedule set ticks tick --every 1s")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+
+    def planned():
+        lines = mirror.nodes.rows("consume ticks --from start --exit-at-end")
+        return [datetime.fromisoformat(it["headers"]["highwater-planned-at"]).timestamp() for it in lines]
+
+    until("the schedule is copied", lambda: "tick " in mirror.nodes.command("schedule list"))
+    until("its runs are copied", lambda: mirror.nodes.rows("schedule show ticks tick")[0]["stored"] >= 2)
+    assert "standby" in mirror.nodes.rows("schedule show ticks tick")[0]["problem"]
+    assert "standby" in mirror.nodes.command("schedule pause ticks tick", fails=True)
+    # The standby has a record sooner than the progress of its schedule.
+    mirror.nodes.http(f"/v1/topics/ticks/0/messages?from={len(planned())}&wait=10s")
+    source.kill(1)
+    copied = len(planned())
+    mirror.run("failover", "--yes")
+    until("the schedule runs", lambda: mirror.nodes.rows("schedule show ticks tick")[0]["stored"] >= copied + 3)
+    times = planned()
+    assert times == [times[0] + number for number in range(len(times))]
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,8 @@ use highwater_types::Offset;
 /// Returns the status of a message in a queue group.
 pub(crate) fn status_of(leases: &LeaseTable, queue: &Queue, offset: Offset, context: &Context) -> v1::MessageStatus {
     let state = leases.state_of(queue, offset, context);
-    status(&state, queue.entry(offset))
+    let replaced_by = queue.replaced_by(offset).map(Offset::to_wire);
+    v1::MessageStatus { replaced_by, ..status(&state, queue.entry(offset)) }
 }
 
 /// Returns the status for a state that is known already.

@@ -49,6 +49,9 @@ impl QueueService {
         if config.uses_limits() || !request.tenant_limits.is_empty() {
             self.require(FeatureLevel::QUEUE_LIMITS, "a limit on rate or concurrency, or a tenant header")?;
         }
+        if request.settings.as_ref().is_some_and(|settings| settings.replace_within_ms() > 0) {
+            self.require(FeatureLevel::SCHEDULES, "replacing waiting messages")?;
+        }
         if !request.tenant_limits.is_empty() && !request.if_missing {
             return Err(ApiError::invalid("SetQueue does not change tenant_limits; use SetTenantLimits"));
         }

@@ -29,6 +29,7 @@ mod promises;
 mod queue_groups;
 mod random;
 mod random_deletions;
+mod schedules;
 mod seals;
 mod selections;
 mod shared_queues;
@@ -85,6 +86,8 @@ table! {
         jobs::a_rate_holds_across_changes_of_leader: [3],
         jobs::a_queue_at_its_concurrency_says_so_and_is_not_stuck: [1, 3],
         jobs::a_tenant_at_its_limit_holds_up_no_other: [1, 3],
+        jobs::a_newer_message_replaces_a_waiting_one_but_no_running_one: [1, 3],
+        schedules::a_schedule_skips_occurrences_while_its_job_runs: [1, 3],
         conditions::a_full_disk_loses_nothing: [1, 3],
         full_disks::acks_purges_and_deletions_need_no_free_byte: [1, 3],
         damage::work_goes_on_up_to_a_damaged_message_and_health_names_it: [1],

@@ -8291,6 +8291,9 @@ pub struct QueueSettings {
     pub tenant_rate: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "18")]
     pub tenant_concurrency: ::core::option::Option<u32>,
+    /// A newer message cancels a waiting one with its key, for this long from the first of them; 0 disables this.
+    #[prost(uint64, optional, tag = "19")]
+    pub replace_within_ms: ::core::option::Option<u64>,
 }
 /// The limits of one tenant.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8593,6 +8596,9 @@ pub struct MessageStatus {
     /// With DEAD, in a dead-letter queue: the name of the queue in which the message died. Empty if it does not say.
     #[prost(string, optional, tag = "10")]
     pub died_in: ::core::option::Option<::prost::alloc::string::String>,
+    /// With CANCELLED: the offset of the newer message with its key that has replaced it.
+    #[prost(int64, optional, tag = "11")]
+    pub replaced_by: ::core::option::Option<i64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Death {
@@ -9179,7 +9185,7 @@ pub enum MessageEnding {
     Acked = 1,
     /// It was dead, and an operator dropped it.
     Dropped = 2,
-    /// It was cancelled, alone or by a purge.
+    /// It was cancelled: alone, by a purge, or by a newer message with its key.
     Cancelled = 3,
     /// Its time to live expired, and the group drops such messages.
     Expired = 4,

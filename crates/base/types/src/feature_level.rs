@@ -99,7 +99,7 @@ impl FeatureLevel {
     pub const AUTOPILOT: Self = Self::new(26);
     /// Limits on the rate and the concurrency of queues and their tenants, and the name of the header with the tenant.
     pub const QUEUE_LIMITS: Self = Self::new(27);
-    /// Schedules, and notes that are stored with a batch.
+    /// Schedules, notes that are stored with a batch, and messages that replace waiting ones.
     pub const SCHEDULES: Self = Self::new(28);
 
     /// Highest level that this version supports.

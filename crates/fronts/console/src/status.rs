@@ -21,7 +21,10 @@ pub(super) fn state(status: &v1::MessageStatus, role: QueueRole) -> Markup {
             MessageState::Delayed => { "delayed until " (time(status.deliver_at_ms)) }
             MessageState::WaitsForKey => { "waits for an earlier message" }
             MessageState::Settling => { "its outcome is being written" }
-            MessageState::Done => { (ending(status.ending())) }
+            MessageState::Done => {
+                (ending(status.ending()))
+                @if let Some(offset) = status.replaced_by { ", replaced by offset " (offset) }
+            }
             MessageState::Dead => {
                 span.badge.warn { "dead" } " since " (time(status.death.unwrap_or_default().at_ms))
                 @if !status.died_in().is_empty() { ", from " (status.died_in()) }

@@ -16,6 +16,7 @@ mod queue_leader;
 mod queue_limits;
 mod queue_model;
 mod queue_ops;
+mod queue_replacing;
 mod queue_script;
 mod queue_supply;
 mod queue_transcripts;

@@ -4,6 +4,7 @@
 use crate::format_checks::{check_bytes, check_refused_formats, check_refused_records, damaged};
 use crate::queue_leader::Leader;
 use bytes::Bytes;
+use highwater_groups::queue::image::Replacement;
 use highwater_groups::queue::{
     Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DelayedSpan, DropCause, Ending, GroupId, KeyHash,
     Message, OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason,
@@ -296,6 +297,22 @@ fn limits_have_the_bytes_of_feature_level_27_and_reach_a_standby() {
     let mut standby = QueuesImage::default();
     standby.changes_toward(&image, Offset::MAX).iter().for_each(|record| standby.replay(record));
     assert_eq!(standby, image);
+}
+
+#[test]
+fn replacements_have_the_bytes_of_feature_level_28() {
+    let config = QueueConfig { replace_within_ms: 60_000, ..config() };
+    let replacements = vec![Replacement { offset: at(2), by: at(5), since: Timestamp::from_ms(1_000) }];
+    let records = vec![
+        of("g", Change::Configured { config: Box::new(config), start: at(0) }),
+        of("g", Change::Replaced { replacements }),
+    ];
+    let fixture = ("queue_replaced", include_str!("fixtures/v1/queue_replaced.hex"));
+    check_bytes(fixture, records.clone(), &record::encode(&records), record::decode);
+    let mut image = QueuesImage::default();
+    records.iter().for_each(|record| image.replay(record));
+    let fixture = ("queue_replaced_image", include_str!("fixtures/v1/queue_replaced_image.hex"));
+    check_bytes(fixture, image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod level17;
 mod mirrors;
 mod permissions;
 mod restore;
+mod schedules;
 mod shares;
 mod sharing;
 mod sqs;

@@ -416,7 +416,7 @@ class QueueBreaker(_message.Message):
     def __init__(self, is_off: bool = ..., failures_percent: _Optional[int] = ..., outcomes_min: _Optional[int] = ..., window_ms: _Optional[int] = ..., probe_after_ms: _Optional[int] = ...) -> None: ...
 
 class QueueSettings(_message.Message):
-    __slots__ = ("lease_ms", "lease_total_ms_max", "attempts_max", "backoff", "order", "in_flight_max", "worker_in_flight_max", "oldest_every", "look_ahead", "entries_max", "dead_max", "on_expiry", "breaker", "rate", "concurrency", "tenant_header", "tenant_rate", "tenant_concurrency")
+    __slots__ = ("lease_ms", "lease_total_ms_max", "attempts_max", "backoff", "order", "in_flight_max", "worker_in_flight_max", "oldest_every", "look_ahead", "entries_max", "dead_max", "on_expiry", "breaker", "rate", "concurrency", "tenant_header", "tenant_rate", "tenant_concurrency", "replace_within_ms")
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     LEASE_TOTAL_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -435,6 +435,7 @@ class QueueSettings(_message.Message):
     TENANT_HEADER_FIELD_NUMBER: _ClassVar[int]
     TENANT_RATE_FIELD_NUMBER: _ClassVar[int]
     TENANT_CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
+    REPLACE_WITHIN_MS_FIELD_NUMBER: _ClassVar[int]
     lease_ms: int
     lease_total_ms_max: int
     attempts_max: int
@@ -453,7 +454,8 @@ class QueueSettings(_message.Message):
     tenant_header: str
     tenant_rate: str
     tenant_concurrency: int
-    def __init__(self, lease_ms: _Optional[int] = ..., lease_total_ms_max: _Optional[int] = ..., attempts_max: _Optional[int] = ..., backoff: _Optional[_Union[QueueBackoff, _Mapping]] = ..., order: _Optional[_Union[QueueOrder, str]] = ..., in_flight_max: _Optional[int] = ..., worker_in_flight_max: _Optional[int] = ..., oldest_every: _Optional[int] = ..., look_ahead: _Optional[int] = ..., entries_max: _Optional[int] = ..., dead_max: _Optional[int] = ..., on_expiry: _Optional[_Union[OnExpiry, str]] = ..., breaker: _Optional[_Union[QueueBreaker, _Mapping]] = ..., rate: _Optional[str] = ..., concurrency: _Optional[int] = ..., tenant_header: _Optional[str] = ..., tenant_rate: _Optional[str] = ..., tenant_concurrency: _Optional[int] = ...) -> None: ...
+    replace_within_ms: int
+    def __init__(self, lease_ms: _Optional[int] = ..., lease_total_ms_max: _Optional[int] = ..., attempts_max: _Optional[int] = ..., backoff: _Optional[_Union[QueueBackoff, _Mapping]] = ..., order: _Optional[_Union[QueueOrder, str]] = ..., in_flight_max: _Optional[int] = ..., worker_in_flight_max: _Optional[int] = ..., oldest_every: _Optional[int] = ..., look_ahead: _Optional[int] = ..., entries_max: _Optional[int] = ..., dead_max: _Optional[int] = ..., on_expiry: _Optional[_Union[OnExpiry, str]] = ..., breaker: _Optional[_Union[QueueBreaker, _Mapping]] = ..., rate: _Optional[str] = ..., concurrency: _Optional[int] = ..., tenant_header: _Optional[str] = ..., tenant_rate: _Optional[str] = ..., tenant_concurrency: _Optional[int] = ..., replace_within_ms: _Optional[int] = ...) -> None: ...
 
 class TenantLimits(_message.Message):
     __slots__ = ("tenant", "rate", "concurrency")
@@ -694,7 +696,7 @@ class QueuePartition(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., connected_workers: _Optional[int] = ..., pinned_workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ..., limit: _Optional[_Union[QueueLimit, str]] = ...) -> None: ...
 
 class MessageStatus(_message.Message):
-    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending", "died_in")
+    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending", "died_in", "replaced_by")
     STATE_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
@@ -705,6 +707,7 @@ class MessageStatus(_message.Message):
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     ENDING_FIELD_NUMBER: _ClassVar[int]
     DIED_IN_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_BY_FIELD_NUMBER: _ClassVar[int]
     state: MessageState
     attempts: int
     worker: str
@@ -715,7 +718,8 @@ class MessageStatus(_message.Message):
     journal: _containers.RepeatedCompositeFieldContainer[QueueAttempt]
     ending: MessageEnding
     died_in: str
-    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ..., ending: _Optional[_Union[MessageEnding, str]] = ..., died_in: _Optional[str] = ...) -> None: ...
+    replaced_by: int
+    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ..., ending: _Optional[_Union[MessageEnding, str]] = ..., died_in: _Optional[str] = ..., replaced_by: _Optional[int] = ...) -> None: ...
 
 class Death(_message.Message):
     __slots__ = ("cause", "at_ms")

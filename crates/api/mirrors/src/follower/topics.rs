@@ -17,7 +17,7 @@ use crate::{Bound, MirrorService, SourceResult, Trouble, standby};
 /// A broker that has just started may not know all topics, so one answer without a topic is not believed.
 const ABSENCES_MIN: u32 = 3;
 /// The most definitions in one command.
-const DEFINED_MAX: usize = 1_000;
+const DEFINED_MAX: usize = 200;
 
 /// The queues that the source of a standby has deleted. Their messages may have been moved to other queues first.
 #[derive(Default)]

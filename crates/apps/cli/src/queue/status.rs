@@ -53,6 +53,8 @@ pub(crate) struct StatusRow {
     /// Only for a message that waits in a dead-letter queue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) died_in: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replaced_by: Option<u64>,
     pub(crate) attempts: Vec<AttemptRow>,
 }
 
@@ -61,6 +63,7 @@ impl StatusRow {
         let mut row = Self {
             failed_attempts: status.attempts,
             died_in: status.died_in.clone(),
+            replaced_by: status.replaced_by.map(highwater_client::Offset::get),
             attempts: status.journal.iter().map(AttemptRow::new).collect(),
             ..Self::default()
         };
@@ -102,6 +105,9 @@ impl StatusRow {
     pub(crate) fn detail(&self) -> String {
         let text = |text: &Option<String>| text.clone().unwrap_or_else(|| "?".to_owned());
         let left = rounded_duration(self.left_ms.unwrap_or_default());
+        if let Some(offset) = self.replaced_by {
+            return format!("replaced by offset {offset}");
+        }
         match self.state {
             "leased" => {
                 let held = rounded_duration(self.held_ms.unwrap_or_default());

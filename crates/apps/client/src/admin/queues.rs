@@ -57,11 +57,15 @@ impl Admin {
     ) -> Result<(QueueSettings, bool), RequestError> {
         let (topic, group) = queue_name(topic, group)?;
         let uses_limits = settings.uses_limits();
+        let replaces = settings.replace_within.is_some_and(|time| !time.is_zero());
         let (settings, from_end) = (Some(settings.into_wire()), start == QueueStart::End);
         let message = v1::SetQueueRequest { topic, group, settings, from_end, ..v1::SetQueueRequest::default() };
         let part = move |answer: v1::SetQueueResponse| match answer.settings {
             Some(now) if uses_limits && now.rate.is_none() => {
                 (Required(None, "the limits, which this node is too old to apply"), answer.is_new)
+            }
+            Some(now) if replaces && now.replace_within_ms.is_none() => {
+                (Required(None, "replace_within, which this node is too old to apply"), answer.is_new)
             }
             now => (Required(now, "the settings"), answer.is_new),
         };

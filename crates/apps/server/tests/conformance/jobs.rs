@@ -131,6 +131,30 @@ pub(super) async fn a_tenant_at_its_limit_holds_up_no_other(scene: &Scene) {
     assert_eq!(bodies, ["busy", "small", "vip", "vip"]);
 }
 
+pub(super) async fn a_newer_message_replaces_a_waiting_one_but_no_running_one(scene: &Scene) {
+    let cluster = &scene.cluster;
+    let settings =
+        v1::QueueSettings { replace_within_ms: Some(600_000), lease_ms: Some(600_000), ..Default::default() };
+    let mut one = worker_with(scene, settings).await;
+    let publish = async |body: &str, query: &str| {
+        let stored = cluster.ask(&format!("POST /v1/topics/{QUEUE}/messages?{query}"), json!(body)).await;
+        stored["offset"].as_u64().unwrap()
+    };
+    publish("running", "key=a").await;
+    let running = one.next().await;
+    let replaced = publish("old", "key=a&delay=8s").await;
+    publish("other", "key=b&delay=8s").await;
+    let newest = publish("new", "key=a&delay=8s").await;
+    let job = format!("/v1/jobs/{QUEUE}/{}/0", one.group());
+    let status = cluster.ask(&format!("GET {job}/{replaced}?wait=5s"), Value::Null).await;
+    assert_eq!((&status["state"], &status["replaced_by"]), (&json!("cancelled"), &json!(format!("{job}/{newest}"))));
+    assert_eq!(one.settle(&running, true).await, Outcome::Done);
+    scene.lead(cluster.size() - 1).await;
+    pass_seconds(8).await;
+    assert_eq!([one.ack_next().await, one.ack_next().await], ["\"other\"", "\"new\""]);
+    assert_eq!(one.take_within(3).await, None);
+}
+
 #[test]
 fn an_added_partition_gets_the_limits_and_a_share_of_the_concurrency() {
     for new in [drivers::amqp::new, drivers::http::new, drivers::sqs::new] {

@@ -35,6 +35,7 @@ fn body_of(operation: &str) -> Value {
         "advance_clock" => json!({"by": "1s"}),
         "reschedule_job" => json!({"at": "now"}),
         "replay" => json!({"from": "start"}),
+        "set_schedule" => json!({"every": "1d"}),
         "set_webhook" => json!({"topic": TOPIC, "group": GROUP, "url": "none"}),
         _ => json!({}),
     }

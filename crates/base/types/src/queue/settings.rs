@@ -14,6 +14,8 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 pub const LEASE_MS_MAX: u64 = 12 * HOUR_MS;
 /// The longest back-off, in milliseconds.
 pub const BACKOFF_MS_MAX: u64 = 7 * DAY_MS;
+/// The longest time for which messages replace each other, in milliseconds.
+pub const REPLACE_MS_MAX: u64 = 365 * DAY_MS;
 /// The most entries of one window: scanned messages that are not done, and ranges of done messages between them.
 pub const ENTRIES_MAX: u64 = 4_000_000;
 
@@ -78,6 +80,9 @@ macro_rules! queue_settings {
             tenant_concurrency, tenant_concurrency: u32, "tenant-concurrency",
                 "Maximum number of leased messages of each tenant, per partition; 0 is no limit",
                 Number::new("the concurrency of a tenant", 0, 0..=$crate::queue::settings::ENTRIES_MAX);
+            replace_within_ms, replace_within: Duration, "replace-within",
+                "How long newer messages keep replacing a waiting one with their key; 0s disables this",
+                Number::new("the time for replacing in milliseconds", 0, 0..=$crate::queue::settings::REPLACE_MS_MAX);
         }
     };
 }

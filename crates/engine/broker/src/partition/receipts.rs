@@ -95,3 +95,32 @@ impl PartitionHandle {
         self.own_entries.commit(&self.reader, term, EntryKind::GroupDelta, record::encode(&noted(notes))).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::{EntryId, LogIndex};
+
+    use super::*;
+
+    /// Returns the note after the entry of a receipt, a checkpoint, and a batch.
+    fn note_after(term: u64, crc: Option<u32>) -> Option<Bytes> {
+        let receipts = Receipts { expected: Vec::new(), notes: vec![("key".into(), "value".into())] };
+        let mut queues = QueuesImage::default();
+        queues.replay_entry(LogIndex::new(1), &record::decode(&receipts.into_entry(Term::new(3), 7)).unwrap());
+        let mut queues = QueuesImage::from_bytes(&queues.to_bytes()).unwrap();
+        assert!(are_waiting(&queues) && queues.notes().get(b"key").is_none());
+        let id = EntryId { term: Term::new(term), index: LogIndex::new(2) };
+        let base_offset = Offset::new(40).unwrap();
+        let batch = Entry { id, kind: EntryKind::Data, base_offset, record_count: 1, payload: Bytes::new() };
+        apply_batch(&mut queues, &batch, crc).unwrap();
+        assert!(!are_waiting(&queues));
+        queues.notes().get(b"key").cloned()
+    }
+
+    #[test]
+    fn a_receipt_counts_only_with_its_batch() {
+        let written = Some(Bytes::from_static(b"value\x78\x28"));
+        assert_eq!([note_after(3, Some(7)), note_after(3, None)], [written.clone(), written]);
+        assert_eq!([note_after(4, Some(7)), note_after(3, Some(8)), note_after(4, None)], [None, None, None]);
+    }
+}

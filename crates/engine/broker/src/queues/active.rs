@@ -226,7 +226,10 @@ impl ActiveGroup {
             return;
         }
         match (scanned, purpose) {
-            (Scanned::Read(scan), Purpose::Ahead(ahead)) => self.leases.offer_ahead(queue, ahead, &scan, context),
+            (Scanned::Read(scan), Purpose::Ahead(ahead)) => {
+                let decision = self.leases.offer_ahead(queue, ahead, &scan, context);
+                self.take_in(decision, batch);
+            }
             (Scanned::Read(scan), _) => {
                 let decision = self.leases.offer(queue, &scan, context);
                 self.take_in(decision, batch);

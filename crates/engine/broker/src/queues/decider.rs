@@ -413,7 +413,7 @@ impl QueueGroups {
         let is_shared = image.queues().len() > 1;
         for (name, queue) in image.queues() {
             let has_backlog = queue.start() < context.log_end;
-            let reads_backlog = is_shared || queue.config().ttl_ms.is_some();
+            let reads_backlog = is_shared || queue.config().ttl_ms.is_some() || queue.config().replaces();
             if has_new_records || (has_backlog && reads_backlog) {
                 self.activate(state, name.clone(), queue, context);
             }

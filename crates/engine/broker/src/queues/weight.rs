@@ -32,6 +32,7 @@ impl Record for QueueRecord {
                 notes.iter().map(|(key, value)| 8 + key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
             }
             Change::TenantsLimited { changes } => changes.iter().map(|change| HEAD + change.tenant.len()).sum(),
+            Change::Replaced { replacements } => replacements.len() * 24,
             Change::Configured { .. }
             | Change::Marked { .. }
             | Change::Rescheduled { .. }

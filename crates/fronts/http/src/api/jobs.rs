@@ -51,12 +51,15 @@ pub(super) async fn submit_job(
     }
     client.prepare_job(&topic, &group).await?;
     let published = client.publish_one(message).await?;
-    let group = utf8_percent_encode(&group, SEGMENT);
-    let location = format!("/v1/jobs/{topic}/{group}/{}/{}", published.partition, published.offset);
+    let location = path_of(&topic, &group, published.partition, published.offset);
     let headers = [(header::LOCATION, location.clone())];
     let location = format!("{}{location}", client.path_prefix);
     let accepted = Accepted { location, stored: published.into(), topic_id: published.topic_id.to_string() };
     Ok((StatusCode::ACCEPTED, headers, Json(accepted)).into_response())
+}
+
+fn path_of(topic: &str, group: &str, partition: u32, offset: impl std::fmt::Display) -> String {
+    format!("/v1/jobs/{topic}/{}/{partition}/{offset}", utf8_percent_encode(group, SEGMENT))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -83,6 +86,9 @@ struct Job<'a> {
     /// `waiting`, `running`, `done` (acked), `dead`, `dropped`, `cancelled`, `expired`, `trimmed` (deleted from the topic
     /// first), `skipped` (not for this queue group) or `forgotten` (finished too long ago to say how).
     state: &'static str,
+    /// For a cancelled job: the path of the newer one with its key that has replaced it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaced_by: Option<String>,
     /// The worker that has it.
     #[serde(skip_serializing_if = "str::is_empty")]
     worker: &'a str,
@@ -126,7 +132,14 @@ pub(super) async fn describe_job(
     let JobPath { topic, group, partition, offset } = job;
     let wait_ms_max = wait_ms(options.wait)?;
     let topic_id = topic_id(options.topic_id)?;
-    let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max, topic_id };
+    let request = v1::DescribeMessageRequest {
+        topic: topic.clone(),
+        group: group.clone(),
+        partition,
+        offset,
+        wait_ms_max,
+        topic_id,
+    };
     let answer = client.describe_message(request).await?;
     let status = answer.status.unwrap_or_default();
     let (state, not_before_ms) = match status.state() {
@@ -142,7 +155,9 @@ pub(super) async fn describe_job(
     let (result, result_base64) =
         fields_of(answer.result.as_ref().map(|result| Value::new(&result.value, &result.content_type)));
     let (worker, not_before, history) = (&status.worker, not_before_ms.map(time), History::of(&status));
-    let job = Job { state, worker, not_before, result, result_base64, history };
+    let replaced_by =
+        status.replaced_by.map(|by| format!("{}{}", client.path_prefix, path_of(&topic, &group, partition, by)));
+    let job = Job { state, replaced_by, worker, not_before, result, result_base64, history };
     Ok(Json(job).into_response())
 }
 

@@ -170,6 +170,8 @@ pub(super) struct QueueSettings {
     tenant_rate: Option<String>,
     /// Like `concurrency`, for each tenant in each partition.
     tenant_concurrency: Option<u32>,
+    /// How long newer messages keep replacing a waiting one with their key; `0s` disables this.
+    replace_within: Option<Period>,
     /// A new group skips the messages that are already in the topic.
     #[serde(default)]
     from_end: bool,
@@ -220,6 +222,7 @@ pub(super) async fn set_queue(
         tenant_header: given.tenant_header,
         tenant_rate: given.tenant_rate,
         tenant_concurrency: given.tenant_concurrency,
+        replace_within_ms: given.replace_within.map(Period::ms),
         ..Default::default()
     });
     let QueuePath { topic, group } = queue;

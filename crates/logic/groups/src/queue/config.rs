@@ -205,6 +205,9 @@ pub struct QueueConfig {
     pub tenant_rate: QueueRate,
     /// The most leased messages of each tenant of a partition; 0 is no limit.
     pub tenant_concurrency: u32,
+    /// The time for which newer messages replace a waiting one with their key, in milliseconds; 0 if they never do. Needs
+    /// feature level 28.
+    pub replace_within_ms: u64,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -214,7 +217,7 @@ message! {
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
         on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
         creator = 20, counts_requeues = 21, has_high_limit = 22, ttl_from = 23, rate = 24, concurrency = 25,
-        tenant_header = 26, tenant_rate = 27, tenant_concurrency = 28,
+        tenant_header = 26, tenant_rate = 27, tenant_concurrency = 28, replace_within_ms = 29,
     }.check()
 }
 
@@ -304,6 +307,11 @@ impl QueueConfig {
     /// Returns whether the queue group as a whole has a limit on its rate or its concurrency.
     pub const fn is_limited(&self) -> bool {
         !self.rate.is_off() || self.concurrency > 0
+    }
+
+    /// Returns whether a newer message replaces a waiting one with its key.
+    pub const fn replaces(&self) -> bool {
+        self.replace_within_ms > 0
     }
 
     /// Returns whether the settings need feature level 27.

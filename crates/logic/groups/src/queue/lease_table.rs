@@ -43,6 +43,7 @@ mod pages;
 mod purge;
 mod ready;
 mod receipts;
+mod replace;
 mod replay;
 mod scan;
 mod settle;
@@ -131,6 +132,8 @@ pub struct LeaseTable {
     /// The start of the first attempt on each message whose terms have asked for it.
     first_attempts: BTreeMap<Offset, Timestamp>,
     backlog: Backlog,
+    /// Only if newer messages replace waiting ones.
+    key_index: Option<Box<replace::KeyIndex>>,
     handed: Handed,
     /// True once the deletion or a restart of the queue group is decided.
     is_deleted: bool,
@@ -169,6 +172,7 @@ impl LeaseTable {
             leased_since_oldest: 0,
             first_attempts: BTreeMap::new(),
             backlog: Backlog::new(queue),
+            key_index: replace::KeyIndex::new(View { queue, context }),
             handed: Handed::default(),
             is_deleted: false,
         };

@@ -110,3 +110,6 @@ const ATTEMPT_BYTES_MAX: usize =
 const _: () = assert!((REQUEST_OUTCOMES_MAX + TICK_EVENTS_MAX) * ATTEMPT_BYTES_MAX < ENTRY_BYTES_MAX);
 const _: () = assert!(HANDOVER_BYTES_MAX + PURGE_RANGES_MAX * 20 < ENTRY_BYTES_MAX);
 const _: () = assert!((REQUEST_RANGES_MAX + REQUEST_DEAD_MAX) * 32 < ENTRY_BYTES_MAX / 8);
+
+/// The most replaced messages of a queue whose successors are known.
+pub const REPLACEMENTS_MAX: usize = 10_000;

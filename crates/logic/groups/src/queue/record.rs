@@ -163,6 +163,8 @@ pub enum Change {
     EntriesAdopted { entries: Vec<(Offset, Option<Entry>)> },
     /// Single tenants have other limits. Needs feature level 27.
     TenantsLimited { changes: Vec<TenantChange> },
+    /// Newer messages are the reason for cancellations in the same entry. Needs feature level 28.
+    Replaced { replacements: Vec<super::image::Replacement> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -195,6 +197,7 @@ oneof! {
         EntriesAdopted { entries = 1 } = 26,
         Compacted { below = 1, messages = 2 } = 27,
         TenantsLimited { changes = 1 } = 28,
+        Replaced { replacements = 1 } = 29,
     }
 }
 
@@ -324,6 +327,7 @@ impl fmt::Display for QueueRecord {
             Change::Adopted { outline } => write!(f, "adopted start={}", outline.start()),
             Change::EntriesAdopted { entries } => write!(f, "entries-adopted entries={}", entries.len()),
             Change::TenantsLimited { changes } => write!(f, "tenants-limited group={group} tenants={}", changes.len()),
+            Change::Replaced { replacements } => write!(f, "replaced group={group} messages={}", replacements.len()),
             Change::Deleted => write!(f, "deleted group={group}"),
         }
     }

@@ -94,7 +94,10 @@ impl Leader {
                 }
                 None => {
                     let (ahead, range) = leases.next_scan_ahead(queue, context)?;
-                    leases.offer_ahead(queue, ahead, &read(range), context);
+                    let decision = leases.offer_ahead(queue, ahead, &read(range), context);
+                    if !decision.records.is_empty() {
+                        return Some(decision);
+                    }
                 }
             }
             Some(leases.record_index(queue, context))

@@ -224,6 +224,13 @@ impl QueueSettings {
         Self { tenant_concurrency: Some(messages), ..self }
     }
 
+    /// Lets a newer message cancel a waiting one with its key, for this long from the first of them; zero disables that.
+    /// With delayed messages, this is debounce.
+    #[must_use]
+    pub fn replace_within(self, time: Duration) -> Self {
+        Self { replace_within: Some(time), ..self }
+    }
+
     /// Returns whether a setting is turned on that nodes from before the limits would ignore.
     pub(super) fn uses_limits(&self) -> bool {
         let has_rate = [self.rate, self.tenant_rate].into_iter().flatten().any(|rate| !rate.is_off());

@@ -70,6 +70,8 @@ pub struct MessageStatus {
     pub journal: Vec<QueueAttempt>,
     /// For a message that waits in a dead-letter queue: the name of the queue in which it died.
     pub died_in: Option<String>,
+    /// For a cancelled message: the newer one with its key that has replaced it.
+    pub replaced_by: Option<highwater_types::Offset>,
 }
 
 /// The cause of death of a message.
@@ -143,7 +145,14 @@ impl FromWire<v1::MessageStatus> for MessageStatus {
             v1::MessageState::Settling => MessageState::Settling,
         };
         let died_in = status.died_in.filter(|name| !name.is_empty());
-        Ok(Self { state, attempts: status.attempts, journal: FromWire::from_wire(status.journal)?, died_in })
+        let replaced_by = FromWire::from_wire(status.replaced_by)?;
+        Ok(Self {
+            state,
+            attempts: status.attempts,
+            journal: FromWire::from_wire(status.journal)?,
+            died_in,
+            replaced_by,
+        })
     }
 }
 

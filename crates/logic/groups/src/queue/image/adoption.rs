@@ -109,6 +109,7 @@ impl Queue {
             copies: self.copies.clone(),
             delays: self.delays.clone(),
             tenant_limits: self.tenant_limits.clone(),
+            replacements: Default::default(),
             ..*self
         }
     }

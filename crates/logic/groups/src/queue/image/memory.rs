@@ -11,7 +11,7 @@ impl Queue {
         let copies: usize = self.copies.values().map(RangeSet::bytes).sum();
         let ranges = self.done.bytes() + self.endings.bytes() + self.priorities.bytes() + copies;
         let tenants = self.tenant_limits.len() * TENANT_LIMITS_BYTES;
-        QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES + tenants
+        QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES + tenants + self.replacements.bytes()
     }
 }
 

@@ -29,6 +29,8 @@ pub enum Ahead {
     Priority(Priority),
     /// The tenants that are short of deliverable messages.
     Tenants,
+    /// The messages that replace earlier ones with their keys.
+    Keys,
 }
 
 #[derive(Debug)]
@@ -83,6 +85,9 @@ impl LeaseTable {
     /// Returns the part of the backlog to scan next ahead of its turn, and what for.
     pub fn next_scan_ahead(&self, queue: &Queue, context: &Context) -> Option<(Ahead, OffsetRange)> {
         let view = View { queue, context };
+        if let Some(range) = self.next_scan_for_keys(view) {
+            return Some((Ahead::Keys, range));
+        }
         if self.backlog.unscanned.end() <= self.cursor || !self.has_backlog(view) {
             return None;
         }
@@ -112,11 +117,14 @@ impl LeaseTable {
     }
 
     /// Takes a part of the log that was scanned ahead.
-    pub fn offer_ahead(&mut self, queue: &Queue, ahead: Ahead, scan: &Scan, context: &Context) {
+    pub fn offer_ahead(&mut self, queue: &Queue, ahead: Ahead, scan: &Scan, context: &Context) -> Decision {
+        let mut step = Step::new(&self.group, queue, context);
         match ahead {
             Ahead::Priority(priority) => self.offer_urgent(queue, priority, scan, context),
             Ahead::Tenants => self.offer_for_tenants(queue, scan, context),
+            Ahead::Keys => self.offer_keys(&mut step, scan),
         }
+        step.finish()
     }
 
     fn offer_urgent(&mut self, queue: &Queue, priority: Priority, scan: &Scan, context: &Context) {
@@ -184,6 +192,7 @@ impl LeaseTable {
     /// Forgets all messages that no worker has, and scans the log again, because a scan has other results from now on.
     pub(super) fn scan_again(&mut self, view: View<'_>) {
         self.cursor = view.queue.start();
+        self.key_index = super::replace::KeyIndex::new(view);
         self.forget_scanned_ahead(view);
         self.adopt_delays(view);
     }

@@ -47,6 +47,7 @@ impl LeaseTable {
             | Change::HandedOver { .. }
             | Change::Compacted { .. }
             | Change::Copied { .. }
+            | Change::Replaced { .. }
             | Change::Erased { .. }
             | Change::Noted { .. }
             | Change::Following { .. }

@@ -57,6 +57,7 @@ impl LeaseTable {
         let workers = self.workers.indexes.len() + self.assignments.assignees_count();
         let backlog = self.backlog.unscanned.bytes() + self.backlog.foreign.bytes();
         let indexes = self.delays.bytes() + self.rescans.bytes() + backlog + self.tenants.bytes();
+        let indexes = indexes + self.key_index.as_ref().map_or(0, |index| index.bytes());
         slots * SLOT_BYTES + leases * LEASE_BYTES + workers * WORKER_BYTES + indexes
     }
 

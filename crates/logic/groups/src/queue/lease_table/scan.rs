@@ -20,15 +20,16 @@ impl LeaseTable {
     /// the log has no more. Done messages are skipped, however many they are.
     pub fn next_scan(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
         let view = View { queue, context };
+        let scannable_end = self.scannable_end(view)?;
         if !self.rescans.is_empty() {
             return self.next_rescan(view);
         }
         let (start, room) = (self.next_unscanned(queue), self.scan_limit(view));
-        if room == 0 || start >= context.log_end {
+        if room == 0 || start >= scannable_end {
             return None;
         }
         let room = u64::try_from(room).unwrap_or(u64::MAX).min(limits::SCAN_OFFSETS_MAX);
-        let end = start.saturating_add(room).min(context.log_end);
+        let end = start.saturating_add(room).min(scannable_end);
         // Urgent messages that are done leave many short ranges. Reading past them is cheaper than a read for each gap.
         let done = queue.done().from(start).take_while(|done| done.start < end);
         let mut long = done.filter(|done| usize::try_from(done.len()).is_ok_and(|len| len >= limits::SCAN_OFFSETS_MIN));
@@ -233,6 +234,7 @@ fn absent(queue: &Queue, scan: &Scan, ranges: &[OffsetRange]) -> Vec<OffsetRange
 pub(super) struct Settings {
     reads_uncommitted: bool,
     ttl_ms: Option<u64>,
+    replaces: bool,
     pub(super) tenant_header: TenantHeader,
 }
 
@@ -241,6 +243,7 @@ impl Settings {
         Self {
             reads_uncommitted: config.reads_uncommitted(),
             ttl_ms: config.ttl_ms,
+            replaces: config.replaces(),
             tenant_header: config.tenant_header,
         }
     }

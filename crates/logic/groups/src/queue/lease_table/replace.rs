@@ -1,0 +1,155 @@
+//! Replacing: a newer message cancels a waiting one with its key. The log is read for keys to its end, however long the backlog
+//! is and wherever its messages wait, and only what has been read so is scanned for delivery.
+//!
+//! Owns: the newest message of each key.
+//!
+//! Invariants:
+//! - Only a message that has a later, unfinished one with its key is replaced, and never one that a worker has.
+//! - Messages replace each other for `replace_within_ms` from the first of them. Then the waiting one stays.
+//! - A key that is not in the index costs a delivery, and never a message.
+
+use std::collections::HashMap;
+
+use highwater_types::{Offset, OffsetRange, Timestamp};
+
+use super::LeaseTable;
+use super::step::{Step, View};
+use crate::queue::entry::{DropCause, Entry};
+use crate::queue::ids::KeyHash;
+use crate::queue::image::{Queue, Replacement};
+use crate::queue::limits;
+use crate::queue::message::{Message, Scan};
+use crate::queue::record::Change;
+
+/// The memory of a place in the index.
+const PLACE_BYTES: usize = 32;
+
+#[derive(Clone, Copy, Debug)]
+struct Newest {
+    offset: Offset,
+    /// The timestamp of the first message that it stands for.
+    since: Timestamp,
+}
+
+#[derive(Debug)]
+pub(super) struct KeyIndex {
+    newest: HashMap<KeyHash, Newest>,
+    /// The times of the messages that have replaced others under an earlier leader, until they are read.
+    inherited: HashMap<Offset, Timestamp>,
+    /// The number of offsets to read before the keys of finished messages are removed.
+    offsets_to_sweep: u64,
+    /// Everything below it is read.
+    cursor: Offset,
+    /// The end of the log when the present pass began.
+    pass_end: Offset,
+    /// Where the last whole pass has ended; `None` during the first.
+    last_pass_end: Option<Offset>,
+}
+
+impl KeyIndex {
+    /// Returns `None` unless the queue replaces messages.
+    pub(super) fn new(view: View<'_>) -> Option<Box<Self>> {
+        if !view.config().replaces() {
+            return None;
+        }
+        let open = view.queue.replacements().filter(|replacement| !view.queue.is_done(replacement.by));
+        Some(Box::new(Self {
+            newest: HashMap::new(),
+            inherited: open.map(|replacement| (replacement.by, replacement.since)).collect(),
+            offsets_to_sweep: 0,
+            cursor: view.queue.start(),
+            pass_end: view.context.log_end,
+            last_pass_end: None,
+        }))
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        (self.newest.capacity() + self.inherited.capacity()) * PLACE_BYTES
+    }
+
+    /// Returns the offset below which messages may be delivered, because their successors of that time are known.
+    fn passed_end(&self, queue: &Queue) -> Option<Offset> {
+        let next = queue.first_unfinished(self.cursor);
+        if next >= self.pass_end { Some(next) } else { self.last_pass_end }
+    }
+
+    /// Removes the keys of finished messages, so rarely that it costs a constant time for each offset that is read.
+    fn sweep(&mut self, queue: &Queue, offsets: u64) {
+        self.offsets_to_sweep = self.offsets_to_sweep.saturating_sub(offsets);
+        if self.offsets_to_sweep > 0 {
+            return;
+        }
+        self.newest.retain(|_, newest| is_open(queue, newest.offset));
+        self.newest.shrink_to(2 * self.newest.len());
+        self.inherited.retain(|offset, _| *offset >= self.cursor);
+        self.inherited.shrink_to_fit();
+        self.offsets_to_sweep = (self.newest.len() + self.inherited.len()) as u64 / 4;
+    }
+}
+
+impl LeaseTable {
+    /// Returns the offset below which the log may be scanned for delivery; `None` while nothing may.
+    pub(super) fn scannable_end(&self, view: View<'_>) -> Option<Offset> {
+        let log_end = view.context.log_end;
+        self.key_index.as_ref().map_or(Some(log_end), |index| Some(index.passed_end(view.queue)?.min(log_end)))
+    }
+
+    /// Returns the part of the log to read next for keys.
+    pub(super) fn next_scan_for_keys(&self, view: View<'_>) -> Option<OffsetRange> {
+        let start = view.queue.first_unfinished(self.key_index.as_ref()?.cursor);
+        let end = start.saturating_add(limits::SCAN_OFFSETS_MAX).min(view.context.log_end);
+        (start < end).then(|| OffsetRange::new(start, end))
+    }
+
+    /// Takes a part of the log that was read for keys. A part that is no longer wanted changes nothing.
+    pub(super) fn offer_keys(&mut self, step: &mut Step<'_>, scan: &Scan) {
+        let queue = step.view.queue;
+        let is_next = |index: &mut Box<KeyIndex>| scan.range.contains(queue.first_unfinished(index.cursor));
+        let Some(mut index) = self.key_index.take_if(is_next) else { return };
+        index.last_pass_end = index.passed_end(queue);
+        if queue.first_unfinished(index.cursor) >= index.pass_end {
+            index.pass_end = step.view.context.log_end;
+        }
+        index.sweep(queue, scan.range.len());
+        let start = std::mem::replace(&mut index.cursor, scan.range.end);
+        let open = scan.messages.iter().filter(|message| message.offset >= start && is_open(queue, message.offset));
+        let replacements: Vec<_> = open.filter_map(|message| self.note_key(step, &mut index, message)).collect();
+        if !replacements.is_empty() {
+            step.record(Change::Replaced { replacements });
+        }
+        self.key_index = Some(index);
+    }
+
+    /// Makes a message the newest of its key, and cancels the one before it if that waits.
+    fn note_key(&mut self, step: &mut Step<'_>, index: &mut KeyIndex, message: &Message) -> Option<Replacement> {
+        let key = message.key?;
+        let earlier = index.newest.get(&key).copied();
+        if earlier.is_none() && index.newest.len() >= step.view.entries_max() {
+            return None;
+        }
+        let replaced = earlier.filter(|earlier| self.cancel_earlier(step, *earlier, message));
+        let own_since = index.inherited.remove(&message.offset).unwrap_or(message.timestamp);
+        let since = replaced.map_or(own_since, |replaced| replaced.since.min(own_since));
+        index.newest.insert(key, Newest { offset: message.offset, since });
+        replaced.map(|replaced| Replacement { offset: replaced.offset, by: message.offset, since })
+    }
+
+    /// Cancels the message that a newer one replaces. Returns `false` if it has to stay.
+    fn cancel_earlier(&mut self, step: &mut Step<'_>, earlier: Newest, newer: &Message) -> bool {
+        let view = step.view;
+        let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
+        // An operator has asked for this very message.
+        let is_redriven = view.queue.entry(earlier.offset).is_some_and(|entry| entry.is_redriven);
+        // Each one that ends out of turn takes room in the window, which deliveries need more.
+        let has_room = view.queue.done().len() < view.entries_max() / 2;
+        if has_waited || is_redriven || !has_room || self.lock_unleased(step, earlier.offset, false).is_err() {
+            return false;
+        }
+        step.drop_message(DropCause::Cancelled, earlier.offset);
+        true
+    }
+}
+
+fn is_open(queue: &Queue, offset: Offset) -> bool {
+    !queue.is_done(offset) && !queue.entry(offset).is_some_and(Entry::is_dead)
+}
