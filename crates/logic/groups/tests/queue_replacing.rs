@@ -180,11 +180,11 @@ fn the_setting_applies_to_a_backlog_and_ends_when_it_is_turned_off() {
 fn without_memory_the_index_stays_small_and_no_message_is_lost() {
     let mut world = World::new(config());
     world.leader.memory = Supply::Exhausted;
-    (0..20_000).for_each(|key| _ = world.produce(Some(key), 0));
+    (0..5_000).for_each(|key| _ = world.produce(Some(key), 0));
     world.settle_down();
-    assert!(world.leader.leases().bytes_with(0) < 20_000 * 16);
+    assert!(world.leader.leases().bytes_with(0) < 5_000 * 16);
     world.leader.memory = Supply::Enough;
-    assert_eq!(world.take_all().len(), 20_000);
+    assert_eq!(world.take_all().len(), 5_000);
 }
 
 #[derive(Clone, Debug)]

@@ -63,7 +63,7 @@ impl QueuesImage {
     }
 
     /// Returns the queue groups that lose messages when the log begins at `start`. Each of them needs a
-    /// [`Command::Trim`](super::Command::Trim).
+    /// [`Command::Trim`](crate::queue::Command::Trim).
     pub fn behind(&self, start: Offset) -> impl Iterator<Item = &GroupId> {
         self.queues().filter(move |(_, queue)| queue.first_in_log() < start).map(|(group, _)| group)
     }

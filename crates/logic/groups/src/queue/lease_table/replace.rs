@@ -52,10 +52,14 @@ impl KeyIndex {
         if !view.config().replaces() {
             return None;
         }
-        let open = view.queue.replacements().filter(|replacement| !view.queue.is_done(replacement.by));
+        let mut inherited = HashMap::new();
+        for Replacement { by, since, .. } in view.queue.replacements().filter(|it| !view.queue.is_done(it.by)) {
+            // A message has replaced two others if one of them was running when its leader failed.
+            inherited.entry(by).and_modify(|first: &mut Timestamp| *first = since.min(*first)).or_insert(since);
+        }
         Some(Box::new(Self {
             newest: HashMap::new(),
-            inherited: open.map(|replacement| (replacement.by, replacement.since)).collect(),
+            inherited,
             offsets_to_sweep: 0,
             cursor: view.queue.start(),
             pass_end: view.context.log_end,
