@@ -53,7 +53,9 @@ impl ScheduleService {
     }
 
     async fn until_next_look(&self, has_work: bool) {
-        self.router.until(|image| has_work || !image.schedules().is_empty()).await;
+        // The router reports no change of a schedule. The sender lives as long as the node.
+        let mut images = self.controller.every_image();
+        drop(images.wait_for(|image| has_work || !image.schedules().is_empty()).await);
         // One more millisecond, because the timer and the clock round separately.
         let wait_ms = SECOND_MS - self.clock.now().as_ms().rem_euclid(SECOND_MS) + 1;
         sleep(Duration::from_millis(wait_ms.unsigned_abs())).await;

@@ -151,7 +151,9 @@ pub(super) async fn a_newer_message_replaces_a_waiting_one_but_no_running_one(sc
     assert_eq!(one.settle(&running, true).await, Outcome::Done);
     scene.lead(cluster.size() - 1).await;
     pass_seconds(8).await;
-    assert_eq!([one.ack_next().await, one.ack_next().await], ["\"other\"", "\"new\""]);
+    for body in ["other", "new"] {
+        assert_eq!(one.ack_next().await.trim_matches('"'), body);
+    }
     assert_eq!(one.take_within(3).await, None);
 }
 

@@ -12,13 +12,14 @@ use crate::config::config;
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The operations for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 8] = [
+const FOR_EVERYBODY: [&str; 9] = [
     "find_queue",
     "find_message",
     "list_calls",
     "list_connections",
     "list_topics",
     "list_queues",
+    "list_schedules",
     "list_groups",
     "specification",
 ];
