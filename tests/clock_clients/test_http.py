@@ -36,6 +36,18 @@ def test_all_of_many_messages_have_expired_when_the_advance_returns(node):
     assert ask(node, "GET queues/orders/billing")["dead"] == 5_000
 
 
+def test_a_schedule_has_run_when_the_advance_returns(node):
+    create_queue(node)
+    ask(node, "PUT schedules/orders/daily", {"every": "1d", "message": {"value": "report"}})
+    node.advance(23 * HOUR)
+    assert receive(node) == []
+    node.advance(HOUR)
+    assert [message["value"] for message in receive(node)] == ["report"]
+    node.advance(3 * DAY)
+    status = ask(node, "GET schedules/orders/daily")
+    assert (status["stored"], status["missed"]) == (2, 2)
+
+
 def test_retention_deletes_old_records(node):
     ask(node, "POST topics", {"name": "orders", "settings": {"retention.ms": "2d"}})
     ask(node, "POST topics/orders/messages", "order")

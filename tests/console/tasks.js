@@ -92,6 +92,31 @@ const tasks = {
     await person.checkAccessibility();
     await person.send("Resume");
     assert.equal((await api(QUEUE)).paused, null);
+    await person.act("Limit one tenant", { tenant: markup("tenant"), rate: "5/m" });
+    assert.deepEqual((await api(`${QUEUE}/limits`)).tenants, [{ tenant: markup("tenant"), rate: "5/m", concurrency: null }]);
+    await person.checkAccessibility();
+    await person.send("Remove");
+    assert.deepEqual((await api(`${QUEUE}/limits`)).tenants, []);
+  },
+
+  async "set a schedule, pause it, and delete it"(person) {
+    await person.follow("Schedules");
+    const fields = { topic: "mails", name: "yearly", time_zone: "Europe/Berlin", value: markup("value") };
+    await person.act("Set a schedule", { ...fields, cron: "0 0 30 2 *" });
+    await person.sees("never occurs");
+    await person.follow("Schedules");
+    await person.act("Set a schedule", { ...fields, cron: "30 2 1 1 *" });
+    await person.sees("Created yearly", markup("value"), "-01-01T02:30:00+01:00", "No runs yet");
+    shell(await person.command());
+    await person.checkAccessibility();
+    await person.send("Pause");
+    await person.sees("The schedule is paused");
+    await person.follow("Schedules");
+    await person.checkAccessibility();
+    await person.follow("yearly");
+    await person.send("Delete…");
+    await person.send("Delete the schedule");
+    await person.sees("There are no schedules yet");
   },
 
   async "test a webhook, and delete it"(person) {

@@ -102,6 +102,13 @@ def test_message_groups_are_the_tenants_of_a_limit(nodes, create):
     assert [it["Attributes"]["ApproximateReceiveCount"] for it in queue.take(2)] == ["1", "1"]
 
 
+def test_replacing_spares_the_jobs_of_a_tenant(nodes, create):
+    queue = create()
+    nodes.command(f"queue set {queue.name} --replace-within 5m")
+    queue.send(*"abc", MessageGroupId="acme")
+    assert sorted(bodies(queue.take(3))) == list("abc")
+
+
 def test_a_rate_slows_a_receiver_down(nodes, create):
     queue = create(VisibilityTimeout=600)
     nodes.command(f"queue set {queue.name} --tenant-header tenant --tenant-rate 5/s:1")

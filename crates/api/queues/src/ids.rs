@@ -2,14 +2,12 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use highwater_types::protocol_headers::{SNS_MESSAGE_ID, SQS_MESSAGE_ID};
+use highwater_types::protocol_headers::{SNS_MESSAGE_ID, SQS_FIRST_ID, SQS_MESSAGE_ID};
 use highwater_types::queue::headers::MESSAGE_ID;
 use memchr::memmem;
 
-use crate::sqs_queues::record::FIRST_ID;
-
 /// The headers with an id. Celery has that of a task in the last two.
-const HEADERS: [&str; 6] = [MESSAGE_ID, SQS_MESSAGE_ID, FIRST_ID, SNS_MESSAGE_ID, "correlation-id", "id"];
+const HEADERS: [&str; 6] = [MESSAGE_ID, SQS_MESSAGE_ID, SQS_FIRST_ID, SNS_MESSAGE_ID, "correlation-id", "id"];
 /// How a JSON object begins in base64.
 const OBJECT_IN_BASE64: &[u8] = b"eyJ";
 

@@ -1,6 +1,7 @@
 //! Lists and describes schedules. Any node knows their next times, and the leader of its partition knows the runs of one.
 
 use highwater_api_core::{ApiError, Result, locked};
+use highwater_broker::partition::PartitionHandle;
 use highwater_metadata::Access;
 use highwater_metadata::schedule::{Schedule, Timetable};
 use highwater_proto::v1::schedule_run;
@@ -65,25 +66,43 @@ impl ScheduleService {
         let progress = Progress::of(schedule, &partition.notes())?;
         let timetable = schedule.timetable().map_err(ApiError::invalid)?;
         let now = self.clock.now();
+        let mut shown = self.shown(schedule, progress.continues_after(now).max(now))?;
+        if shown.problem.is_empty() {
+            shown.problem = self.problem_at_leader(id, &partition, &progress).unwrap_or_default();
+        }
         Ok(v1::DescribeScheduleResponse {
-            schedule: Some(self.shown(schedule, progress.continues_after(now).max(now))?),
+            schedule: Some(shown),
             runs: progress.runs.iter().map(|run| shown_run(run, &timetable)).collect(),
             stored: progress.stored,
             missed: progress.missed,
             skipped: progress.skipped,
             refused: progress.refused,
-            problem: self.problem_of(id, schedule)?.unwrap_or_default(),
         })
     }
 
-    fn problem_of(&self, id: TopicPartition, schedule: &Schedule) -> Result<Option<String>> {
-        let image = self.router.image();
-        if image.is_on_standby(id.topic) {
-            return Ok(Some("this cluster is a standby, and runs schedules only after a failover".to_owned()));
+    fn problem_at_leader(
+        &self,
+        id: TopicPartition,
+        partition: &PartitionHandle,
+        progress: &Progress,
+    ) -> Option<String> {
+        let is_skipping = progress.runs.first().is_some_and(|run| run.outcome == Outcome::Skipped);
+        if is_skipping && partition.queues().with_image(|image| image.queues().len() == 0) {
+            return Some(
+                "its topic has no queue that could finish the last message; create one, or allow overlaps".to_owned(),
+            );
         }
-        let topic = self.router.topic(&schedule.topic)?;
-        let lasting = topic.read_only_reason().or_else(|| message::refusal(schedule, &topic, &image));
-        Ok(lasting.or_else(|| locked(&self.state().problems).get(&id).cloned()))
+        locked(&self.state().problems).get(&id).cloned()
+    }
+
+    /// Returns the problem that follows from the metadata.
+    fn problem_of(&self, schedule: &Schedule) -> Option<String> {
+        let image = self.router.image();
+        let topic = image.topic(&schedule.topic)?;
+        if image.is_on_standby(topic.id) {
+            return Some("this cluster is a standby, and runs schedules only after a failover".to_owned());
+        }
+        topic.read_only_reason().or_else(|| message::refusal(schedule, topic, &image))
     }
 
     fn sees_message(&self, schedule: &Schedule) -> bool {
@@ -107,6 +126,7 @@ impl ScheduleService {
             owner: schedule.owner.as_ref().map(|owner| owner.user.to_string()).unwrap_or_default(),
             partition: schedule.partition.get(),
             next: timetable.after(after).take(count).map(|at| shown_time(at, &timetable)).collect(),
+            problem: self.problem_of(schedule).unwrap_or_default(),
         })
     }
 }

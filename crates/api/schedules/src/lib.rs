@@ -17,9 +17,11 @@ mod changes;
 mod copied;
 mod describe;
 mod message;
+mod metrics;
 mod progress;
 mod round;
 mod service;
 mod supervisor;
 
+pub use self::metrics::ScheduleSource;
 pub use self::service::ScheduleService;

@@ -20,7 +20,7 @@ const ON_TIME_MS: u64 = 60_000;
 /// A schedule that has run further ahead than this did so by a wrong clock. It would otherwise be silent until that time.
 const AHEAD_MS_MAX: u64 = 60 * 60_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outcome {
     Stored,
     Missed,
@@ -29,6 +29,11 @@ pub(crate) enum Outcome {
 }
 
 codes! { Outcome { Stored = 0, Missed = 1, Skipped = 2, Refused = 3 } }
+
+impl Outcome {
+    pub(crate) const NAMES: [(Self, &str); 4] =
+        [(Self::Stored, "stored"), (Self::Missed, "missed"), (Self::Skipped, "skipped"), (Self::Refused, "refused")];
+}
 
 /// An occurrence that was stored, or consecutive ones that were left out for the same reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,6 +192,12 @@ impl Progress {
         self.last_offset = Some(offset);
         self.add(Run { outcome: Outcome::Stored, planned, occurrences: 1, at, offset: Some(offset), place: None });
         true
+    }
+
+    /// Returns the number of occurrences with each outcome.
+    pub(crate) const fn totals(&self) -> [(Outcome, u64); 4] {
+        let Self { stored, missed, skipped, refused, .. } = *self;
+        [(Outcome::Stored, stored), (Outcome::Missed, missed), (Outcome::Skipped, skipped), (Outcome::Refused, refused)]
     }
 
     fn add(&mut self, run: Run) {

@@ -1,8 +1,9 @@
 //! Stores the due occurrences of a partition that this node leads, in batches with the progress of their schedules.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_api_core::{ApiError, Budget, Result};
+use highwater_api_core::{ApiError, Budget, Result, locked};
 use highwater_api_log::local_replica::LocalReplica;
 use highwater_api_log::produce::plain::batch_of;
 use highwater_broker::partition::{Acks, Conditions, PartitionHandle, Receipts};
@@ -37,6 +38,7 @@ struct Draft {
     records: Vec<v1::Record>,
     bytes: usize,
     receipts: Receipts,
+    occurrences: BTreeMap<Outcome, u64>,
 }
 
 impl ScheduleService {
@@ -57,8 +59,12 @@ impl ScheduleService {
             let basis = self.read_basis(id)?;
             let read = basis.clone();
             let drafted = blocking(move || Draft::of_due(&mut agenda, &read, now).map(|draft| (agenda, draft)));
-            let (agenda, draft) = drafted.await.map_err(|_| ApiError::shutting_down())??;
+            let (agenda, mut draft) = drafted.await.map_err(|_| ApiError::shutting_down())??;
+            let occurrences = std::mem::take(&mut draft.occurrences);
             self.store(&basis, draft, now).await?;
+            for (outcome, count) in occurrences {
+                *locked(&self.state().occurrences).entry(outcome).or_default() += count;
+            }
             known = Some(agenda);
         }
     }
@@ -134,15 +140,18 @@ impl Draft {
         let mut progress = Progress::of(schedule, &basis.notes)?;
         let timetable = schedule.timetable().map_err(ApiError::invalid)?;
         let obstacle = obstacle(schedule, &progress, basis);
-        let missed_before = progress.missed;
+        let before = progress.totals();
         for planned in progress.select(schedule, &timetable, obstacle, now).into_iter().take(room) {
             progress.note_in_batch(planned, u32::try_from(self.records.len()).unwrap_or(u32::MAX), now);
             self.records.push(message::of_occurrence(schedule, planned));
             self.bytes += message::bytes_of(schedule);
         }
-        if progress.missed > missed_before {
-            let occurrences = progress.missed - missed_before;
-            tracing::info!(topic = %schedule.topic, schedule = schedule.name, occurrences, "a schedule has missed occurrences");
+        for ((outcome, total), (_, earlier)) in progress.totals().into_iter().zip(before) {
+            let occurrences = total - earlier;
+            *self.occurrences.entry(outcome).or_default() += occurrences;
+            if outcome == Outcome::Missed && occurrences > 0 {
+                tracing::info!(topic = %schedule.topic, schedule = schedule.name, occurrences, "occurrences are missed");
+            }
         }
         let key = progress::key_of(&schedule.name);
         self.receipts.expected.push((key.clone(), basis.notes.get(&key).cloned()));

@@ -72,6 +72,7 @@ impl Host {
         self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
         self.add_metrics(Arc::new(highwater_api_mirrors::MirrorSource::new(service.mirrors())));
+        self.add_metrics(Arc::new(highwater_api_schedules::ScheduleSource::new(service.schedules())));
         *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
         Running(Service::clone(&service))
     }

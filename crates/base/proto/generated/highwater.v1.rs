@@ -16070,6 +16070,9 @@ pub struct Schedule {
     /// The next five occurrences; none while it is paused.
     #[prost(message, repeated, tag = "12")]
     pub next: ::prost::alloc::vec::Vec<ScheduleTime>,
+    /// Why it stores no messages at present; empty if it does. Only DescribeSchedule knows the reasons of its partition.
+    #[prost(string, tag = "13")]
+    pub problem: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScheduleTime {
@@ -16103,9 +16106,6 @@ pub struct DescribeScheduleResponse {
     pub skipped: u64,
     #[prost(uint64, tag = "6")]
     pub refused: u64,
-    /// Why it cannot store its messages at present; empty if it can.
-    #[prost(string, tag = "7")]
-    pub problem: ::prost::alloc::string::String,
 }
 /// An occurrence that was stored, or consecutive ones that were left out for the same reason.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

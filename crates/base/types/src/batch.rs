@@ -32,6 +32,7 @@ mod record;
 mod records;
 mod retain;
 mod valid;
+mod view;
 
 pub use builder::{BatchBuilder, NO_HEADERS};
 pub use compression::{Compression, UnknownCompressionName};
@@ -45,6 +46,7 @@ pub use marker::{Marker, is_abort_marker, marker_without_producer};
 pub use records::{HeaderName, Record, RecordHeader, Records, records};
 pub use retain::{RecordKey, each_key, empty_batch, retain};
 pub use valid::{PackedBatch, ValidBatch};
+pub use view::RecordView;
 
 #[cfg(test)]
 mod tests;

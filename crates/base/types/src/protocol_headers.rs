@@ -11,6 +11,8 @@ pub const SQS_SOURCE: &str = "sqs.source";
 pub const SQS_RECEIVES: &str = "sqs.receives";
 /// When it died there, in milliseconds since 1970.
 pub const SQS_DIED_AT: &str = "sqs.died-at";
+/// The id that a message of SQS had before its first redrive.
+pub const SQS_FIRST_ID: &str = "sqs.first-message-id";
 /// The id that SNS gave to a notification.
 pub const SNS_MESSAGE_ID: &str = "sqs.sns-message-id";
 /// The exchange to which a message of AMQP was published.

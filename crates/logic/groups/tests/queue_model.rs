@@ -119,7 +119,7 @@ impl World {
                         timestamp: after(0),
                         deliver_at: in_ms.map(after),
                         expires_at: ttl_ms.map(after),
-                        is_from_source: false,
+                        ..Message::plain(offset(0))
                     });
                 }
                 self.leader.log_end += count;

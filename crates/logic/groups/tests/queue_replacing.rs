@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_groups::queue::{
-    AckToken, Answer, Command, Ending, KeyHash, Message, Order, Outcome, QueueConfig, Supply, WorkerId,
+    AckToken, Answer, Command, Ending, KeyHash, Message, Order, Outcome, QueueConfig, Reason, Supply, WorkerId,
 };
 use highwater_types::Timestamp;
 use proptest::prelude::*;
@@ -122,6 +122,31 @@ fn a_running_job_does_not_swallow_its_successor() {
     world.ack(0);
     assert_eq!(world.take_all(), [3]);
     assert_eq!([0, 1, 2, 3].map(|number| world.replaced_by(number)), [None, Some(2), Some(3), None]);
+}
+
+#[test]
+fn a_job_that_comes_back_after_its_successor_has_arrived_is_replaced_then() {
+    let failure = Outcome::Fail { reason: Reason::new("down"), retry_after_ms: Some(3_600_000) };
+    for outcome in [failure, Outcome::Release] {
+        let mut world = World::new(QueueConfig { order: Order::Key, ..config() });
+        world.produce(Some(1), 0);
+        assert_eq!(world.take(), Some(0));
+        world.produce(Some(1), 0);
+        world.settle_down();
+        world.decide(Command::Settle { worker: worker(), outcomes: vec![(world.leases[&0], outcome)] });
+        assert_eq!(world.take_all(), [1]);
+        assert_eq!(world.replaced_by(0), Some(1));
+    }
+}
+
+#[test]
+fn the_successor_of_an_ordered_message_does_not_wait_for_the_commit() {
+    let mut world = World::new(QueueConfig { order: Order::Key, ..config() });
+    world.produce(Some(1), 0);
+    world.settle_down();
+    world.produce(Some(1), 0);
+    while world.scan_once() {}
+    assert_eq!(world.take_at_once(), Some(1));
 }
 
 #[test]

@@ -36,7 +36,7 @@ class SetScheduleResponse(_message.Message):
     def __init__(self, schedule: _Optional[_Union[Schedule, _Mapping]] = ..., is_new: bool = ...) -> None: ...
 
 class Schedule(_message.Message):
-    __slots__ = ("topic", "name", "cron", "interval_ms", "time_zone", "record", "catch_up", "skip_overlap", "is_paused", "owner", "partition", "next")
+    __slots__ = ("topic", "name", "cron", "interval_ms", "time_zone", "record", "catch_up", "skip_overlap", "is_paused", "owner", "partition", "next", "problem")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     CRON_FIELD_NUMBER: _ClassVar[int]
@@ -49,6 +49,7 @@ class Schedule(_message.Message):
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
     topic: str
     name: str
     cron: str
@@ -61,7 +62,8 @@ class Schedule(_message.Message):
     owner: str
     partition: int
     next: _containers.RepeatedCompositeFieldContainer[ScheduleTime]
-    def __init__(self, topic: _Optional[str] = ..., name: _Optional[str] = ..., cron: _Optional[str] = ..., interval_ms: _Optional[int] = ..., time_zone: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., catch_up: _Optional[int] = ..., skip_overlap: bool = ..., is_paused: bool = ..., owner: _Optional[str] = ..., partition: _Optional[int] = ..., next: _Optional[_Iterable[_Union[ScheduleTime, _Mapping]]] = ...) -> None: ...
+    problem: str
+    def __init__(self, topic: _Optional[str] = ..., name: _Optional[str] = ..., cron: _Optional[str] = ..., interval_ms: _Optional[int] = ..., time_zone: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., catch_up: _Optional[int] = ..., skip_overlap: bool = ..., is_paused: bool = ..., owner: _Optional[str] = ..., partition: _Optional[int] = ..., next: _Optional[_Iterable[_Union[ScheduleTime, _Mapping]]] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class ScheduleTime(_message.Message):
     __slots__ = ("timestamp_ms", "local")
@@ -80,22 +82,20 @@ class DescribeScheduleRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
 
 class DescribeScheduleResponse(_message.Message):
-    __slots__ = ("schedule", "runs", "stored", "missed", "skipped", "refused", "problem")
+    __slots__ = ("schedule", "runs", "stored", "missed", "skipped", "refused")
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     RUNS_FIELD_NUMBER: _ClassVar[int]
     STORED_FIELD_NUMBER: _ClassVar[int]
     MISSED_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
-    PROBLEM_FIELD_NUMBER: _ClassVar[int]
     schedule: Schedule
     runs: _containers.RepeatedCompositeFieldContainer[ScheduleRun]
     stored: int
     missed: int
     skipped: int
     refused: int
-    problem: str
-    def __init__(self, schedule: _Optional[_Union[Schedule, _Mapping]] = ..., runs: _Optional[_Iterable[_Union[ScheduleRun, _Mapping]]] = ..., stored: _Optional[int] = ..., missed: _Optional[int] = ..., skipped: _Optional[int] = ..., refused: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
+    def __init__(self, schedule: _Optional[_Union[Schedule, _Mapping]] = ..., runs: _Optional[_Iterable[_Union[ScheduleRun, _Mapping]]] = ..., stored: _Optional[int] = ..., missed: _Optional[int] = ..., skipped: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
 
 class ScheduleRun(_message.Message):
     __slots__ = ("outcome", "planned", "occurrences", "at_ms", "offset")

@@ -4,16 +4,14 @@ use bytes::Bytes;
 use highwater_metadata::SqsQueue;
 use highwater_proto::v1;
 use highwater_types::protocol_headers::{
-    self, SQS_DIED_AT as DIED_AT, SQS_MESSAGE_ID as ID, SQS_RECEIVES as RECEIVES, SQS_SENDER as SENDER,
-    SQS_SOURCE as SOURCE,
+    self, SQS_DIED_AT as DIED_AT, SQS_FIRST_ID as FIRST_ID, SQS_MESSAGE_ID as ID, SQS_RECEIVES as RECEIVES,
+    SQS_SENDER as SENDER, SQS_SOURCE as SOURCE,
 };
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, TTL};
 use highwater_types::xml::forbidden_in;
 use highwater_types::{PartitionId, Timestamp};
 use uuid::Uuid;
 
-/// The header with the id that a message had before its first redrive.
-pub(crate) const FIRST_ID: &str = "sqs.first-message-id";
 /// An odd factor keeps the ids of a queue distinct, and makes those of neighbours look unlike.
 const FACTOR: u128 = 0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835;
 

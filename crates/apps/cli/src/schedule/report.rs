@@ -23,6 +23,7 @@ row! {
         #[serde(skip_serializing_if = "Option::is_none")]
         message: Option<MessageRow> = it.message.map(MessageRow::new),
         next: Vec<String> = it.next.into_iter().map(|time| time.local).collect(),
+        problem: Option<String> = it.problem,
     }
 }
 
@@ -53,7 +54,6 @@ row! {
         missed: u64 = it.missed,
         skipped: u64 = it.skipped,
         refused: u64 = it.refused,
-        problem: Option<String> = it.problem,
         runs: Vec<RunRow> = it.runs.into_iter().map(RunRow::new).collect(),
     }
 }
@@ -85,7 +85,16 @@ impl Report for Vec<ScheduleRow> {
             return "there are no schedules\n".to_owned();
         }
         let cells = self.iter().map(|row| (&row.topic, &row.schedule, row.timing(), &row.time_zone, row.first_time()));
-        Table::new(["TOPIC", "SCHEDULE", "WHEN", "TIME ZONE", "NEXT"]).rows(cells).render(page)
+        let table = Table::new(["TOPIC", "SCHEDULE", "WHEN", "TIME ZONE", "NEXT"]).rows(cells).render(page);
+        let mut idle = self.iter().filter_map(|row| Some((row, row.problem.as_ref()?)));
+        let Some((first, problem)) = idle.next() else { return table };
+        let others = Some(idle.count()).filter(|count| *count > 0).map(|count| format!(" (and {count} more)"));
+        format!(
+            "{table}\n{} of topic {}{} cannot run: {problem}\n",
+            first.schedule,
+            first.topic,
+            others.unwrap_or_default()
+        )
     }
 }
 
@@ -109,7 +118,7 @@ impl Report for Description {
         table.row(("next", settings.first_time()));
         settings.next.iter().skip(1).for_each(|time| table.row(("then", time)));
         let problem =
-            self.problem.as_ref().map(|text| format!("\nit stores no messages: {text}\n")).unwrap_or_default();
+            settings.problem.as_ref().map(|text| format!("\nit stores no messages: {text}\n")).unwrap_or_default();
         if self.runs.is_empty() {
             return format!("{}\nno runs yet\n{problem}", table.render(page));
         }

@@ -39,6 +39,8 @@ pub struct Schedule {
     pub partition: PartitionId,
     /// The next five occurrences; none while it is paused.
     pub next: Vec<ScheduleTime>,
+    /// Why it stores no messages at present. Only [`Admin::describe_schedule`] knows the reasons of its partition.
+    pub problem: Option<String>,
 }
 
 /// What each occurrence of a schedule stores.
@@ -109,8 +111,6 @@ pub struct ScheduleDescription {
     pub skipped: u64,
     /// Those that were refused.
     pub refused: u64,
-    /// Why it cannot store its messages at present.
-    pub problem: Option<String>,
 }
 
 /// The result of [`Admin::set_schedule`].
@@ -280,6 +280,7 @@ impl FromWire<v1::Schedule> for Schedule {
             owner: FromWire::from_wire(wire.owner)?,
             partition: PartitionId::new(wire.partition),
             next: FromWire::from_wire(wire.next)?,
+            problem: FromWire::from_wire(wire.problem)?,
         })
     }
 }
@@ -305,10 +306,10 @@ impl FromWire<v1::ScheduleRun> for ScheduleRun {
 
 impl FromWire<v1::DescribeScheduleResponse> for ScheduleDescription {
     fn from_wire(wire: v1::DescribeScheduleResponse) -> Result<Self, Missing> {
-        let v1::DescribeScheduleResponse { schedule, runs, stored, missed, skipped, refused, problem } = wire;
+        let v1::DescribeScheduleResponse { schedule, runs, stored, missed, skipped, refused } = wire;
         let schedule = FromWire::from_wire(Required(schedule, SCHEDULE))?;
         let runs = FromWire::from_wire(runs)?;
-        Ok(Self { schedule, runs, stored, missed, skipped, refused, problem: FromWire::from_wire(problem)? })
+        Ok(Self { schedule, runs, stored, missed, skipped, refused })
     }
 }
 

@@ -122,7 +122,12 @@ fn a_full_disk_is_shown_and_delays_occurrences() {
         pass_seconds(5).await;
         cluster.machine(0).disk.set_capacity(None);
         until("the problem is over", async || show(cluster, "tick").await["problem"].is_null()).await;
-        assert!(assert_each_once(cluster, "tick", first, 1).await > 5);
+        let count = assert_each_once(cluster, "tick", first, 1).await;
+        let (_, metrics) = cluster.http_text(0, "GET /metrics", "", &Value::Null).await.unwrap();
+        assert!(
+            count > 5 && metrics.contains(&format!("occurrences_total{{outcome=\"stored\"}} {count}\n")),
+            "{metrics}"
+        );
     });
 }
 

@@ -8,6 +8,7 @@ use super::error::BatchError;
 use super::header::BatchHeader;
 use super::records::{Record, Records, records};
 use super::valid::check_one_batch;
+use super::view::RecordView;
 use crate::{Offset, OffsetRange};
 
 /// Returns an iterator over the records of `bytes`, which must be exactly one batch. After an invalid record it
@@ -47,6 +48,21 @@ impl EachRecord {
             records.skip_to(range.start);
         }
         self.skip_while(move |(offset, _)| *offset < range.start).take_while(move |(offset, _)| *offset < range.end)
+    }
+
+    /// Shows the same offsets as [`EachRecord::within`] to a function, without building their records.
+    pub fn visit(mut self, range: OffsetRange, mut visit: impl FnMut(Offset, Result<&RecordView<'_>, BatchError>)) {
+        if let State::Reading(records) = &mut self.0 {
+            records.skip_to(range.start);
+            records.visit_valid(range, |record| visit(record.offset, Ok(record)));
+        }
+        // The rest of a batch with an invalid record.
+        for (offset, record) in self.within(range) {
+            match record {
+                Ok(record) => visit(offset, Ok(&record.view())),
+                Err(error) => visit(offset, Err(error)),
+            }
+        }
     }
 }
 

@@ -14,7 +14,8 @@ use super::error::{BatchError, RecordProblem};
 use super::header::{BatchHeader, HEADER_BYTES};
 use super::record::RawRecord;
 use super::valid::check_one_batch;
-use crate::{Offset, Timestamp, limits};
+use super::view::RecordView;
+use crate::{Offset, OffsetRange, Timestamp, limits};
 
 /// A record with its offset and timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,11 +169,7 @@ impl Records {
     fn take(&mut self) -> Result<Record, RecordProblem> {
         let mut cursor = Cursor::new(self.data.get(self.position..).unwrap_or_default());
         let raw = RawRecord::take(&mut cursor)?;
-        // Compaction removes records, so deltas may have gaps. They must increase and not exceed the last one.
-        let offset_delta = u32::try_from(raw.offset_delta)
-            .ok()
-            .filter(|delta| (self.offset_delta_next..=self.header.last_offset_delta).contains(delta))
-            .ok_or(RecordProblem::OffsetDelta { offset_delta: raw.offset_delta })?;
+        let offset_delta = self.offset_delta(&raw)?;
         let record = Record {
             offset: self.header.base_offset.saturating_add(u64::from(offset_delta)),
             timestamp: self.timestamp(raw.timestamp_delta)?,
@@ -185,6 +182,49 @@ impl Records {
         Ok(record)
     }
 
+    /// Shows the next records to a function, up to one that is invalid or outside a range.
+    pub(super) fn visit_valid(&mut self, range: OffsetRange, mut visit: impl FnMut(&RecordView<'_>)) {
+        let mut cursor = Cursor::new(self.data.get(self.position..).unwrap_or_default());
+        let mut view = RecordView::default();
+        while !self.is_done && self.taken < self.header.record_count {
+            let Ok(offset_delta) = self.read_view(&mut cursor, &mut view) else { return };
+            if !range.contains(view.offset) {
+                return;
+            }
+            visit(&view);
+            self.position = self.data.len() - cursor.remaining();
+            self.taken += 1;
+            self.offset_delta_next = offset_delta.saturating_add(1);
+        }
+    }
+
+    /// Reads a record into a view, and returns its offset delta.
+    #[inline]
+    fn read_view<'a>(&self, cursor: &mut Cursor<'a>, view: &mut RecordView<'a>) -> Result<u32, RecordProblem> {
+        let raw = RawRecord::take(cursor)?;
+        let offset_delta = self.offset_delta(&raw)?;
+        view.offset = self.header.base_offset.saturating_add(u64::from(offset_delta));
+        view.timestamp = self.timestamp(raw.timestamp_delta)?;
+        view.key = raw.key;
+        view.value = raw.value;
+        view.headers.clear();
+        for header in raw.headers() {
+            let (name, value) = header?;
+            view.headers.push((std::str::from_utf8(name).unwrap_or_default(), value));
+        }
+        Ok(offset_delta)
+    }
+
+    /// Compaction removes records, so deltas may have gaps. They must increase and not exceed the last one.
+    #[inline]
+    fn offset_delta(&self, raw: &RawRecord<'_>) -> Result<u32, RecordProblem> {
+        u32::try_from(raw.offset_delta)
+            .ok()
+            .filter(|delta| (self.offset_delta_next..=self.header.last_offset_delta).contains(delta))
+            .ok_or(RecordProblem::OffsetDelta { offset_delta: raw.offset_delta })
+    }
+
+    #[inline]
     fn timestamp(&self, delta: i64) -> Result<Timestamp, RecordProblem> {
         if self.header.log_append_time {
             return Ok(self.header.max_timestamp);

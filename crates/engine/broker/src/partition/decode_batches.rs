@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use highwater_types::batch::{BatchError, BatchHeader, Compression, Record, RecordHeader};
+use highwater_types::batch::{BatchError, BatchHeader, Compression, Record, RecordHeader, RecordView};
 use highwater_types::shares::MemoryState;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
@@ -71,6 +71,19 @@ impl Decompressed {
         if batch.compression != Compression::None {
             self.bytes += size_of::<Record>() + record.as_ref().map_or(0, decoded_bytes);
         }
+    }
+
+    /// Counts a record that is only looked at, or one that cannot be read, as if it had been built.
+    pub(crate) fn count_view(&mut self, batch: &BatchHeader, record: Option<&RecordView<'_>>) {
+        if batch.compression == Compression::None {
+            return;
+        }
+        let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
+        self.bytes += size_of::<Record>();
+        let Some(record) = record else { return };
+        let headers =
+            record.headers.iter().map(|(name, value)| size_of::<RecordHeader>() + name.len() + length(*value));
+        self.bytes += length(record.key) + length(record.value) + headers.sum::<usize>();
     }
 
     pub(crate) const fn is_enough(&self) -> bool {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use highwater_groups::queue::{FROM_SOURCE, GroupId, KeyHash, Message, Priority, QueueConfig, Tenant};
 use highwater_notation::text::{ms, parse_duration, parse_time};
-use highwater_types::batch::Record;
+use highwater_types::batch::{Record, RecordView};
+use highwater_types::protocol_headers::{SQS_FIRST_ID, SQS_MESSAGE_ID};
 use highwater_types::queue::TenantHeader;
 use highwater_types::queue::headers::{
     DELAY, DELIVER_AT, GROUP_TTL, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL,
@@ -16,18 +17,29 @@ use highwater_types::{Offset, Timestamp, TopicName};
 
 /// Extracts what a queue needs to know about a record.
 pub fn message_of(record: &Record) -> Message {
-    let key = record.key.as_deref().map(KeyHash::of);
+    message_of_view(&record.view())
+}
+
+fn message_of_view(record: &RecordView<'_>) -> Message {
+    let key = record.key.map(KeyHash::of);
     let mut message =
         Message { key, timestamp: record.timestamp, priority: priority_of(record), ..Message::plain(record.offset) };
-    for header in &record.headers {
-        let Some(value) = header.value.as_deref() else { continue };
-        let text = std::str::from_utf8(value).map(str::trim).unwrap_or_default();
+    message.is_version = record.key.is_none_or(|key| !key.is_empty());
+    for (name, value) in &record.headers {
+        let Some(value) = *value else { continue };
+        let text = || std::str::from_utf8(value).map(str::trim).unwrap_or_default();
         let later = |by: u64| record.timestamp.plus_ms(by);
-        match header.name.as_str() {
-            DELIVER_AT => message.deliver_at = date_of(text).or(message.deliver_at),
-            DELAY => message.deliver_at = span_ms(text).map(later).or(message.deliver_at),
-            TTL => message.expires_at = span_ms(text).map(later).or(message.expires_at),
-            TENANT => message.tenant = Tenant::named(value),
+        match *name {
+            DELIVER_AT => message.deliver_at = date_of(text()).or(message.deliver_at),
+            DELAY => message.deliver_at = span_ms(text()).map(later).or(message.deliver_at),
+            TTL => message.expires_at = span_ms(text()).map(later).or(message.expires_at),
+            TENANT => {
+                message.tenant = Tenant::named(value);
+                // A standard queue of SQS stores the message group as both, and all jobs of a tenant have to run.
+                message.is_version &= record.key != Some(value);
+            }
+            // A dead letter is stored anew when it moves, but is no newer than it was.
+            SQS_FIRST_ID | SQS_MESSAGE_ID => message.is_version = false,
             FROM_SOURCE => message.is_from_source = true,
             _ => {}
         }
@@ -36,15 +48,15 @@ pub fn message_of(record: &Record) -> Message {
 }
 
 /// Returns the priority of a record: the last one that can be read.
-pub(super) fn priority_of(record: &Record) -> Priority {
+pub(super) fn priority_of(record: &RecordView<'_>) -> Priority {
     let last = |name| texts(record, name).filter_map(|text| text.trim().parse().ok()).next_back();
     last(PRIORITY_LEVEL).map(Priority::of_level).or_else(|| last(PRIORITY).map(Priority::new)).unwrap_or_default()
 }
 
 /// Returns the tenant of a record: that of its last header with the name.
-pub(super) fn tenant_of(record: &Record, name: &TenantHeader) -> Tenant {
-    let named = record.headers.iter().filter(|header| name.matches(header.name.as_str()));
-    named.filter_map(|header| header.value.as_deref()).next_back().map_or(Tenant::NONE, Tenant::named)
+pub(super) fn tenant_of(record: &RecordView<'_>, name: &TenantHeader) -> Tenant {
+    let named = record.headers.iter().filter(|(header, _)| name.matches(header));
+    named.filter_map(|(_, value)| *value).next_back().map_or(Tenant::NONE, Tenant::named)
 }
 
 /// What a scan needs to know about its queue group.
@@ -66,8 +78,8 @@ impl ScannedGroup {
     }
 
     /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
-    pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
-        let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
+    pub(super) fn message_of(&self, record: &RecordView<'_>) -> Option<Message> {
+        let mut message = is_view_for(record, &self.topic, &self.group).then(|| message_of_view(record))?;
         if !self.tenant_header.is_default() {
             message.tenant = tenant_of(record, &self.tenant_header);
         }
@@ -84,6 +96,10 @@ impl ScannedGroup {
 
 /// Returns false for a job that is for another queue group of its topic.
 pub fn is_for(record: &Record, topic: &str, group: &GroupId) -> bool {
+    is_view_for(&record.view(), topic, group)
+}
+
+pub(super) fn is_view_for(record: &RecordView<'_>, topic: &str, group: &GroupId) -> bool {
     let named = texts(record, QUEUE).filter_map(|text| after_name(text, topic)).next_back();
     named.is_none_or(|named| named == group.as_str())
 }
@@ -94,9 +110,9 @@ fn after_name<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Returns the values of the headers with a name, as far as they are text.
-fn texts<'a>(record: &'a Record, name: &'static str) -> impl DoubleEndedIterator<Item = &'a str> {
-    let named = record.headers.iter().filter(move |header| header.name.as_str() == name);
-    named.filter_map(|header| std::str::from_utf8(header.value.as_deref()?).ok())
+fn texts<'a>(record: &'a RecordView<'_>, name: &'static str) -> impl DoubleEndedIterator<Item = &'a str> {
+    let named = record.headers.iter().filter(move |(header, _)| *header == name);
+    named.filter_map(|(_, value)| std::str::from_utf8((*value)?).ok())
 }
 
 /// Returns the name of the header that queues act on and that equals `name` apart from letter case; `None` for all
@@ -184,6 +200,14 @@ mod tests {
         assert_eq!(read(&[("priority", "9")]).priority, Priority::MAX);
         assert_ne!(read(&[("tenant", "a")]).tenant, read(&[("tenant", "b")]).tenant);
         assert_eq!(read(&[]).key, Some(KeyHash::of(b"k")));
+    }
+
+    #[test]
+    fn a_moved_dead_letter_and_a_message_whose_key_is_its_tenant_replace_nothing() {
+        assert!(read(&[]).is_version && read(&[("tenant", "other")]).is_version);
+        for header in [("tenant", "k"), (SQS_FIRST_ID, "id"), (SQS_MESSAGE_ID, "id")] {
+            assert!(!read(&[header]).is_version, "{header:?}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use highwater_types::queue::headers::{PRIORITY, QUEUE, TENANT};
 use highwater_types::{Offset, OffsetRange};
 use memchr::memmem::Finder;
 
-use super::headers::{ScannedGroup, is_for, priority_of, tenant_of};
+use super::headers::{ScannedGroup, is_view_for, priority_of, tenant_of};
 use crate::partition::Decompressed;
 
 /// What indexing has found in a part of the log.
@@ -55,21 +55,21 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedG
         // Counts leave out open and aborted transactions already.
         let may_be_hole = head.is_transactional && name.reads_uncommitted;
         let mut runs: Vec<(Priority, OffsetRange)> = Vec::new();
-        for (offset, record) in each_record(bytes)?.within(range) {
-            decompressed.count(&head, &record);
-            if !may_be_hole && record.as_ref().is_ok_and(|record| !is_for(record, &name.topic, &name.group)) {
-                found.add_foreign(offset);
-                continue;
+        each_record(bytes)?.visit(range, |offset, record| {
+            let record = record.ok();
+            decompressed.count_view(&head, record);
+            if !may_be_hole && record.is_some_and(|record| !is_view_for(record, &name.topic, &name.group)) {
+                return found.add_foreign(offset);
             }
-            let tenant = record.as_ref().map_or(Tenant::NONE, |record| tenant_of(record, &name.tenant_header));
+            let tenant = record.map_or(Tenant::NONE, |record| tenant_of(record, &name.tenant_header));
             found.tenants.add_one(tenant, offset);
-            let priority = record.map_or(Priority::DEFAULT, |record| priority_of(&record));
+            let priority = record.map_or(Priority::DEFAULT, priority_of);
             let end = offset.saturating_add(1);
             match runs.last_mut() {
                 Some((last, run)) if *last == priority => run.end = end,
                 _ => runs.push((priority, OffsetRange::new(offset, end))),
             }
-        }
+        });
         runs.into_iter().for_each(|(priority, run)| found.index.add(priority, run));
     }
     found.index.extend_to(range.end);

@@ -52,7 +52,7 @@ pub(super) fn scan_retained(queue: &Queue, name: &ScannedGroup, wanted: OffsetRa
     let mut scan = Scan { range, ..Scan::default() };
     for (offset, bytes) in queue.retained_in(range) {
         match from_bytes(bytes) {
-            Ok(record) => scan.messages.extend(record.and_then(|record| name.message_of(&record))),
+            Ok(record) => scan.messages.extend(record.and_then(|record| name.message_of(&record.view()))),
             Err(error) => scan.unreadable.push(unreadable(offset, &error)),
         }
     }

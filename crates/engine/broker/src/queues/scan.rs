@@ -124,13 +124,13 @@ fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &ScannedGroup) -> Result
             scan.range.end = head.base_offset;
             break;
         }
-        for (offset, record) in each_record(bytes)?.within(range) {
-            decompressed.count(&head, &record);
+        each_record(bytes)?.visit(range, |offset, record| {
+            decompressed.count_view(&head, record.as_ref().ok().copied());
             match record {
-                Ok(record) => scan.messages.extend(name.message_of(&record)),
+                Ok(record) => scan.messages.extend(name.message_of(record)),
                 Err(error) => scan.unreadable.push(unreadable(offset, &error)),
             }
-        }
+        });
     }
     Ok(scan)
 }

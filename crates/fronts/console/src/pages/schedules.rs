@@ -42,6 +42,7 @@ impl Page for Schedules {
                 td {
                     a href=(Schedule::address(&schedule.topic, &schedule.name)) { (schedule.name) }
                     @if schedule.is_paused { " " span.badge.warn { "paused" } }
+                    @if !schedule.problem.is_empty() { " " span.badge.warn { "cannot run" } }
                 }
                 td { (Topic::link(visit, &schedule.topic)) }
                 td.wide { (timing(schedule)) }
@@ -128,7 +129,8 @@ fn settings(schedule: &v1::Schedule) -> Markup {
             p {
                 @if let Some(key) = &record.key { "Key: " code { (lossy(key)) } " " }
                 @for header in &record.headers { "Header: " code { (header.name) "=" (lossy(header.value())) } " " }
-                @if record.value().is_empty() { "The value is empty." } @else { "Value: " code { (lossy(record.value())) } }
+                @if record.value.is_none() { "It has no value." }
+                @else if record.value().is_empty() { "The value is empty." } @else { "Value: " code { (lossy(record.value())) } }
             }
         }
     }
@@ -146,7 +148,7 @@ fn state(schedule: &v1::Schedule, described: &v1::DescribeScheduleResponse) -> M
         }
     };
     html! {
-        @if !described.problem.is_empty() { p.notice.warn { "It stores no messages. " (sentence(&described.problem)) } }
+        @if !schedule.problem.is_empty() { p.notice.warn { "It stores no messages. " (sentence(&schedule.problem)) } }
         (figures(&[
             ("Stored", &number(described.stored)),
             ("Missed", &number(described.missed)),

@@ -55,6 +55,8 @@ pub(super) struct Schedule {
     partition: u32,
     /// The next five occurrences, with the offset of its time zone.
     next: Vec<String>,
+    /// Why it stores no messages at present. A list does not know the reasons of its partition, such as a full disk.
+    problem: Option<String>,
 }
 
 impl From<v1::Schedule> for Schedule {
@@ -72,6 +74,7 @@ impl From<v1::Schedule> for Schedule {
             owner: unless_empty(schedule.owner),
             partition: schedule.partition,
             next: schedule.next.into_iter().map(|time| time.local).collect(),
+            problem: unless_empty(schedule.problem),
         }
     }
 }
@@ -132,8 +135,6 @@ pub(super) struct ScheduleDescription {
     missed: u64,
     skipped: u64,
     refused: u64,
-    /// Why it cannot store its messages at present.
-    problem: Option<String>,
     /// The last five, the newest first.
     runs: Vec<ScheduleRun>,
 }
@@ -148,7 +149,7 @@ pub(super) async fn describe_schedule(
     Path((topic, name)): Path<(String, String)>,
     _: Query<NoOptions>,
 ) -> Result<Json<ScheduleDescription>> {
-    let v1::DescribeScheduleResponse { schedule, runs, stored, missed, skipped, refused, problem } =
+    let v1::DescribeScheduleResponse { schedule, runs, stored, missed, skipped, refused } =
         client.describe_schedule(v1::DescribeScheduleRequest { topic, name }).await?;
     let runs = runs.into_iter().map(|run| ScheduleRun {
         outcome: outcome_of(&run),
@@ -158,8 +159,7 @@ pub(super) async fn describe_schedule(
         offset: run.offset,
     });
     let schedule = schedule.unwrap_or_default().into();
-    let problem = unless_empty(problem);
-    Ok(Json(ScheduleDescription { schedule, stored, missed, skipped, refused, problem, runs: runs.collect() }))
+    Ok(Json(ScheduleDescription { schedule, stored, missed, skipped, refused, runs: runs.collect() }))
 }
 
 /// Creates or replaces a schedule. One whose timing is unchanged keeps its next time.

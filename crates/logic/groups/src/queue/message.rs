@@ -29,6 +29,8 @@ pub struct Message {
     pub expires_at: Option<Timestamp>,
     /// Whether it has the header [`FROM_SOURCE`].
     pub is_from_source: bool,
+    /// False if its key does not make it a newer version of another message, or an older one.
+    pub is_version: bool,
 }
 
 impl Message {
@@ -43,6 +45,7 @@ impl Message {
             deliver_at: None,
             expires_at: None,
             is_from_source: false,
+            is_version: true,
         }
     }
 }

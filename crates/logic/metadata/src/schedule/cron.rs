@@ -83,6 +83,11 @@ impl Cron {
     fn of_fields(text: &str) -> Result<Self, String> {
         let text = text.trim().to_ascii_lowercase();
         let nickname = NICKNAMES.iter().find(|(name, _)| *name == text);
+        if text.starts_with('@') && nickname.is_none() {
+            return Err(
+                "is unknown; use @hourly, @daily, @weekly, @monthly, @yearly, five fields, or an interval".to_owned()
+            );
+        }
         let fields: Vec<&str> = nickname.map_or(text.as_str(), |(_, fields)| fields).split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
             return Err(format!(

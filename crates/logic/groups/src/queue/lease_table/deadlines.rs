@@ -25,7 +25,8 @@ impl LeaseTable {
         let delay = self.next_end_of_delay().map(|at| context.now.plus_ms(at.ms_since(context.wall)));
         let due = self.deadlines.first().map(|(due, _)| due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
-        let dropping = self.has_surplus_dead(view).then_some(context.now);
+        let has_returned = self.key_index.as_ref().is_some_and(|index| index.has_returned());
+        let dropping = (has_returned || self.has_surplus_dead(view)).then_some(context.now);
         [expiry, delay, due, probe, dropping, self.next_token_at(view)].into_iter().flatten().min()
     }
 
@@ -42,6 +43,7 @@ impl LeaseTable {
                 self.expire(step, offset);
             }
         }
+        self.replace_returned(step);
     }
 
     /// Ends a lease or a back-off.

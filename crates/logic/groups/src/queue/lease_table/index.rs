@@ -41,6 +41,9 @@ impl LeaseTable {
         backoff_until: Option<Moment>,
     ) {
         let Some(slot) = self.slots.get(offset).copied() else { return };
+        if let Some(index) = &mut self.key_index {
+            index.note_waiting(offset);
+        }
         let entry = view.queue.entry(offset);
         let (deliver_at, backoff_until) = match entry.map(|entry| entry.state) {
             Some(EntryState::Scheduled(deliver_at)) => (Some(deliver_at), backoff_until),
@@ -117,6 +120,9 @@ impl LeaseTable {
             self.tenants.remove_slot(slot.tenant);
             self.handed.nonces.remove(&offset);
             self.first_attempts.remove(&offset);
+            if let Some(index) = &mut self.key_index {
+                index.note_finished(offset);
+            }
             self.breaker.released(offset, view.now());
             self.free_key(view, &slot);
         }

@@ -4,7 +4,8 @@
 //! Owns: the newest message of each key.
 //!
 //! Invariants:
-//! - Only a message that has a later, unfinished one with its key is replaced, and never one that a worker has.
+//! - Only a message that has a later one with its key is replaced, and never one that a worker has. If the
+//!   worker does not finish it, it is replaced then, so that no retry runs after a newer message.
 //! - Messages replace each other for `replace_within_ms` from the first of them. Then the waiting one stays.
 //! - A key that is not in the index costs a delivery, and never a message.
 
@@ -36,6 +37,10 @@ pub(super) struct KeyIndex {
     newest: HashMap<KeyHash, Newest>,
     /// The times of the messages that have replaced others under an earlier leader, until they are read.
     inherited: HashMap<Offset, Timestamp>,
+    /// The messages that were in flight when their successors were read.
+    outdated: HashMap<Offset, Replacement>,
+    /// Those of them that wait again.
+    returned: Vec<Replacement>,
     /// The number of offsets to read before the keys of finished messages are removed.
     offsets_to_sweep: u64,
     /// Everything below it is read.
@@ -60,6 +65,8 @@ impl KeyIndex {
         Some(Box::new(Self {
             newest: HashMap::new(),
             inherited,
+            outdated: HashMap::new(),
+            returned: Vec::new(),
             offsets_to_sweep: 0,
             cursor: view.queue.start(),
             pass_end: view.context.log_end,
@@ -68,7 +75,20 @@ impl KeyIndex {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        (self.newest.capacity() + self.inherited.capacity()) * PLACE_BYTES
+        (self.newest.capacity() + self.inherited.capacity() + self.outdated.capacity()) * PLACE_BYTES
+    }
+
+    /// Notes that a message is about to wait for a worker.
+    pub(super) fn note_waiting(&mut self, offset: Offset) {
+        self.returned.extend(self.outdated.remove(&offset));
+    }
+
+    pub(super) fn note_finished(&mut self, offset: Offset) {
+        self.outdated.remove(&offset);
+    }
+
+    pub(super) fn has_returned(&self) -> bool {
+        !self.returned.is_empty()
     }
 
     /// Returns the offset below which messages may be delivered, because their successors of that time are known.
@@ -87,6 +107,7 @@ impl KeyIndex {
         self.newest.shrink_to(2 * self.newest.len());
         self.inherited.retain(|offset, _| *offset >= self.cursor);
         self.inherited.shrink_to_fit();
+        self.outdated.shrink_to(2 * self.outdated.len());
         self.offsets_to_sweep = (self.newest.len() + self.inherited.len()) as u64 / 4;
     }
 }
@@ -126,32 +147,56 @@ impl LeaseTable {
 
     /// Makes a message the newest of its key, and cancels the one before it if that waits.
     fn note_key(&mut self, step: &mut Step<'_>, index: &mut KeyIndex, message: &Message) -> Option<Replacement> {
-        let key = message.key?;
+        let key = message.key.filter(|_| message.is_version)?;
         let earlier = index.newest.get(&key).copied();
         if earlier.is_none() && index.newest.len() >= step.view.entries_max() {
             return None;
         }
-        let replaced = earlier.filter(|earlier| self.cancel_earlier(step, *earlier, message));
         let own_since = index.inherited.remove(&message.offset).unwrap_or(message.timestamp);
-        let since = replaced.map_or(own_since, |replaced| replaced.since.min(own_since));
+        index.newest.insert(key, Newest { offset: message.offset, since: own_since });
+        let earlier = earlier.filter(|earlier| may_replace(step.view, *earlier, message))?;
+        let replacement = Replacement { offset: earlier.offset, by: message.offset, since: own_since };
+        if !self.cancel_replaced(step, earlier.offset) {
+            // Its wait has ended with its delivery, so the newer one does not continue it.
+            index.outdated.extend(self.slots.get(earlier.offset).map(|slot| (slot.offset, replacement)));
+            return None;
+        }
+        let since = earlier.since.min(own_since);
         index.newest.insert(key, Newest { offset: message.offset, since });
-        replaced.map(|replaced| Replacement { offset: replaced.offset, by: message.offset, since })
+        Some(Replacement { since, ..replacement })
     }
 
-    /// Cancels the message that a newer one replaces. Returns `false` if it has to stay.
-    fn cancel_earlier(&mut self, step: &mut Step<'_>, earlier: Newest, newer: &Message) -> bool {
-        let view = step.view;
-        let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
-        // An operator has asked for this very message.
-        let is_redriven = view.queue.entry(earlier.offset).is_some_and(|entry| entry.is_redriven);
-        // Each one that ends out of turn takes room in the window, which deliveries need more.
-        let has_room = view.queue.done().len() < view.entries_max() / 2;
-        if has_waited || is_redriven || !has_room || self.lock_unleased(step, earlier.offset, false).is_err() {
+    /// Replaces the messages that have come back from their workers, and have successors.
+    pub(super) fn replace_returned(&mut self, step: &mut Step<'_>) {
+        let Some(index) = self.key_index.as_mut().filter(|index| index.has_returned()) else { return };
+        let mut replacements = std::mem::take(&mut index.returned);
+        replacements.retain(|replacement| self.cancel_replaced(step, replacement.offset));
+        if !replacements.is_empty() {
+            step.record(Change::Replaced { replacements });
+        }
+    }
+
+    /// Cancels a message if it waits, and returns whether it did.
+    fn cancel_replaced(&mut self, step: &mut Step<'_>, offset: Offset) -> bool {
+        if self.lock_unleased(step, offset, false).is_err() {
             return false;
         }
-        step.drop_message(DropCause::Cancelled, earlier.offset);
+        // At once, or a receive would find neither this message nor its successor until the record is committed.
+        if let Some(slot) = self.slots.get(offset).copied() {
+            self.free_key(step.view, &slot);
+        }
+        step.drop_message(DropCause::Cancelled, offset);
         true
     }
+}
+
+fn may_replace(view: View<'_>, earlier: Newest, newer: &Message) -> bool {
+    let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
+    // An operator has asked for this very message.
+    let is_redriven = view.queue.entry(earlier.offset).is_some_and(|entry| entry.is_redriven);
+    // Each one that ends out of turn takes room in the window, which deliveries need more.
+    let has_room = view.queue.done().len() < view.entries_max() / 2;
+    !has_waited && !is_redriven && has_room
 }
 
 fn is_open(queue: &Queue, offset: Offset) -> bool {

@@ -83,6 +83,7 @@ fn a_wrong_timing_is_refused_with_the_reason() {
     let wrong = [
         ("* * * *", "needs 5 fields"),
         ("0 * * * * *", "for seconds, use an interval"),
+        ("@every 5m", "or an interval"),
         ("60 * * * *", "\"60\" as the minute"),
         ("+5 * * * *", "\"+5\" as the minute"),
         ("1,,2 * * * *", "\"\" as the minute"),
