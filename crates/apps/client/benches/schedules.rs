@@ -28,7 +28,7 @@ async fn main() -> Result<(), Failure> {
         admin.create_topic(NewTopic::new(topic).partitions(1)).await?;
     }
     let began_ms = now_ms();
-    let due_ms = (began_ms + 90_000) / 60_000 * 60_000;
+    let due_ms = (began_ms + 120_000) / 60_000 * 60_000;
     let cron = format!("{} * * * *", due_ms / 60_000 % 60);
     let sets = (0..SCHEDULES).zip(topics.iter().cycle()).map(|(number, topic)| {
         admin.set_schedule(NewSchedule::cron(topic, number.to_string(), &cron).value(number.to_string()))

@@ -1,15 +1,19 @@
-//! Limits, fairness and cancelling, which reach the workers of every front without their knowledge.
+//! Limits, fairness, cancelling and replacing, which reach the workers of every front without their knowledge.
+
+use std::cell::Cell;
 
 use highwater_proto::v1;
+use highwater_tests::Dice;
 use highwater_tests::wait::until;
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, pass_seconds, simulate};
+use super::cluster::{Cluster, pass_seconds, seeds, simulate, simulate_seed};
 use super::drivers::{self, Driver, Outcome, QUEUE, Scene};
 use super::health::health;
 use super::machine::Power;
 use super::promises::LEASE_SECONDS;
+use super::random::cause_faults;
 
 /// Returns a worker of a queue with these settings.
 async fn worker_with(scene: &Scene, settings: v1::QueueSettings) -> Box<dyn Driver> {
@@ -155,6 +159,67 @@ pub(super) async fn a_newer_message_replaces_a_waiting_one_but_no_running_one(sc
         assert_eq!(one.ack_next().await.trim_matches('"'), body);
     }
     assert_eq!(one.take_within(3).await, None);
+}
+
+#[test]
+fn under_random_faults_a_limited_queue_finishes_the_newest_version_of_each_key() {
+    for seed in seeds(3) {
+        simulate_seed(seed, 3, async |cluster| {
+            let scene = Scene::new(cluster, drivers::http::new).await;
+            let rate = Some("2/s:1".to_owned());
+            let settings = v1::QueueSettings { replace_within_ms: Some(5_000), rate, ..Default::default() };
+            let mut worker = worker_with(&scene, settings).await;
+            let is_over = Cell::new(false);
+            let faults = async {
+                cause_faults(cluster).await;
+                is_over.set(true);
+            };
+            let began = Instant::now();
+            let (published, (finished, deliveries), ()) =
+                tokio::join!(publish_versions(cluster, &is_over), finish_versions(&mut *worker, &is_over), faults);
+            for key in 0..KEYS {
+                let newest = |versions: &[u64]| versions.iter().copied().filter(|it| it % KEYS == key).max();
+                assert!(newest(&finished) >= newest(&published), "key {key}: {finished:?} of {published:?}");
+            }
+            assert!(finished.len() > 10 && finished.len() < published.len(), "{finished:?} of {published:?}");
+            assert!(deliveries <= 2 * began.elapsed().as_secs() + 2);
+        });
+    }
+}
+
+const KEYS: u64 = 5;
+
+/// Returns the confirmed versions. The key of each is its remainder by [`KEYS`].
+async fn publish_versions(cluster: &Cluster, is_over: &Cell<bool>) -> Vec<u64> {
+    let mut dice = Dice::new(cluster.seed).fork(108);
+    let mut confirmed = Vec::new();
+    for version in (0..).take_while(|_| !is_over.get()) {
+        let request = format!("POST /v1/topics/{QUEUE}/messages?key={}&delay={}", version % KEYS, dice.below(500));
+        let answer = cluster.http(dice.index(3), &request, "", &json!(version)).await;
+        confirmed.extend(answer.filter(|(status, _)| *status == 201).map(|_| version));
+        sleep(dice.millis(10, 100)).await;
+    }
+    confirmed
+}
+
+/// Works until the queue is empty after the faults, and returns the versions that may be acked, and the number of deliveries.
+async fn finish_versions(worker: &mut (dyn Driver + 'static), is_over: &Cell<bool>) -> (Vec<u64>, u64) {
+    let mut finished = Vec::new();
+    let mut deliveries = 0;
+    loop {
+        let is_last = is_over.get();
+        let seconds = if is_last { LEASE_SECONDS + 10 } else { 1 };
+        let Some(taken) = worker.take_within(seconds).await else {
+            if is_last {
+                return (finished, deliveries);
+            }
+            continue;
+        };
+        deliveries += 1;
+        let is_ack = deliveries % 7 != 0;
+        worker.settle(&taken, is_ack).await;
+        finished.extend(taken.body.parse::<u64>().ok().filter(|_| is_ack));
+    }
 }
 
 #[test]

@@ -50,6 +50,26 @@ impl EachRecord {
         self.skip_while(move |(offset, _)| *offset < range.start).take_while(move |(offset, _)| *offset < range.end)
     }
 
+    /// Returns only some offsets, which are sorted. The records between them are not built.
+    pub fn among(mut self, mut offsets: &[Offset]) -> impl Iterator<Item = (Offset, Result<Record, BatchError>)> {
+        std::iter::from_fn(move || {
+            loop {
+                let wanted = *offsets.first()?;
+                if let State::Reading(records) = &mut self.0 {
+                    records.skip_to(wanted);
+                }
+                let (offset, record) = self.next()?;
+                if offset > wanted {
+                    offsets = offsets.get(offsets.partition_point(|it| *it < offset)..)?;
+                }
+                if let Some(rest) = offsets.strip_prefix(&[offset]) {
+                    offsets = rest;
+                    return Some((offset, record));
+                }
+            }
+        })
+    }
+
     /// Shows the same offsets as [`EachRecord::within`] to a function, without building their records.
     pub fn visit(mut self, range: OffsetRange, mut visit: impl FnMut(Offset, Result<&RecordView<'_>, BatchError>)) {
         if let State::Reading(records) = &mut self.0 {

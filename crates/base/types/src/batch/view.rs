@@ -40,7 +40,7 @@ mod tests {
     use crate::batch::{BatchBuilder, Compression, HEADER_BYTES, each_record};
 
     #[test]
-    fn a_visit_finds_what_the_iterator_does_whichever_byte_is_damaged() {
+    fn a_visit_and_a_selection_find_what_the_iterator_does_whichever_byte_is_damaged() {
         let mut builder = BatchBuilder::new(Compression::None);
         for number in 0..4 {
             let headers = [("a", Some(b"1".as_slice())), ("b", None)];
@@ -57,6 +57,9 @@ mod tests {
             let records = each_record(bytes.into()).unwrap();
             let range = OffsetRange::new(Offset::new(1).unwrap(), Offset::new(3 + at as u64 % 2).unwrap());
             let built = records.clone().within(range).map(|(offset, it)| (offset, it.map(|it| summary(&it.view()))));
+            let some = [1, 3, 7].map(|number| Offset::new(number).unwrap());
+            let chosen: Vec<_> = records.clone().filter(|(offset, _)| some.contains(offset)).collect();
+            assert_eq!(records.clone().among(&some).collect::<Vec<_>>(), chosen, "byte {at} ^ {bits}");
             let mut visited = Vec::new();
             records.visit(range, |offset, record| visited.push((offset, record.map(summary))));
             assert_eq!(visited, built.collect::<Vec<_>>(), "byte {at} ^ {bits}");

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_types::Offset;
 use highwater_types::batch::{BatchError, BatchHeader, Compression, Record, each_record};
 use highwater_types::shares::MemoryState;
-use highwater_types::{Offset, OffsetRange};
 
 use super::decode_batches::{Decompressed, decode_batches, decoded_bytes, detach};
 use super::error::ReadError;
@@ -128,13 +128,10 @@ fn taken(
     memory: MemoryState,
 ) -> Result<(Vec<Record>, Option<Offset>), BatchError> {
     let mut taken = Vec::with_capacity(requested.len());
-    let Some((first, last)) = requested.first().zip(requested.last()) else { return Ok((taken, None)) };
-    let range = OffsetRange::new(*first, last.saturating_add(1));
     let mut decompressed = Decompressed::for_kept_records(memory);
     for bytes in batches {
         let head = BatchHeader::read(&bytes)?;
-        let found = each_record(bytes)?.within(range).filter(|(offset, _)| requested.binary_search(offset).is_ok());
-        for (offset, record) in found {
+        for (offset, record) in each_record(bytes)?.among(requested) {
             decompressed.count(&head, &record);
             if decompressed.is_enough() && !taken.is_empty() {
                 return Ok((taken, Some(offset)));

@@ -279,10 +279,10 @@ impl Queue {
 
     /// Marks messages as done. Returns how many of them were not done before.
     fn finish(&mut self, ranges: &[OffsetRange]) -> u64 {
-        let mut fresh = 0;
-        for range in ranges {
-            let range = OffsetRange::new(range.start.max(self.start), range.end);
-            fresh += self.done.insert(range);
+        let open = ranges.iter().map(|range| OffsetRange::new(range.start.max(self.start), range.end));
+        let open: Vec<OffsetRange> = open.collect();
+        let fresh = self.done.insert_all(&open);
+        for range in open {
             self.forget(range);
             self.forget_delays(range);
         }

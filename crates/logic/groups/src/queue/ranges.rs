@@ -143,6 +143,46 @@ impl RangeSet {
         self.offsets - before
     }
 
+    /// Adds ranges, and returns how many offsets are new. Those that follow each other within one block decode it once.
+    pub fn insert_all(&mut self, mut ranges: &[OffsetRange]) -> u64 {
+        let before = self.offsets;
+        while let Some(first) = ranges.first() {
+            let start = self.blocks.range(..=first.start).next_back().map_or(Offset::ZERO, |(start, _)| *start);
+            let next = self.blocks.range(start.saturating_add(1)..).next().map_or(Offset::MAX, |(start, _)| *start);
+            let count = ranges.iter().take_while(|range| start <= range.start && range.end < next).count();
+            let (near, rest) = ranges.split_at(count.max(1));
+            if count > 1 {
+                self.add_to_block(start, near);
+            } else {
+                self.insert(*first);
+            }
+            ranges = rest;
+        }
+        self.offsets - before
+    }
+
+    /// Adds ranges that touch no other block than the one at `start`, which need not exist.
+    fn add_to_block(&mut self, start: Offset, added: &[OffsetRange]) {
+        let mut ranges = Vec::with_capacity(BLOCK_RANGES_MAX + added.len());
+        if let Some(block) = self.blocks.remove(&start) {
+            ranges.extend(ranges_of((&start, &block)));
+            self.ranges -= ranges.len();
+            self.offsets -= block.offsets;
+        }
+        ranges.extend(added.iter().filter(|range| !range.is_empty()));
+        ranges.sort_by_key(|range| range.start);
+        ranges.dedup_by(|later, earlier| {
+            let is_joined = later.start <= earlier.end;
+            if is_joined {
+                earlier.end = earlier.end.max(later.end);
+            }
+            is_joined
+        });
+        // Parts of equal size, so that no block stays nearly empty.
+        let size = ranges.len().div_ceil(ranges.len().div_ceil(BLOCK_RANGES_MAX).max(1));
+        ranges.chunks(size.max(1)).for_each(|ranges| self.add_block(ranges));
+    }
+
     pub fn remove(&mut self, range: OffsetRange) {
         if self.overlaps(range) {
             self.replace(range, |joined| {
@@ -286,6 +326,23 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn ranges_that_are_inserted_together_give_the_same_set(
+            turns in prop::collection::vec((any::<bool>(), prop::collection::vec((0_u64..90, 0_u64..4), 0..15)), 1..6),
+        ) {
+            let mut together = RangeSet::default();
+            let mut singly = RangeSet::default();
+            for (is_sorted, mut added) in turns {
+                if is_sorted {
+                    added.sort_unstable();
+                }
+                let added: Vec<_> = added.into_iter().map(|(start, length)| range(start, length)).collect();
+                prop_assert_eq!(together.insert_all(&added), added.iter().map(|it| singly.insert(*it)).sum::<u64>());
+                prop_assert_eq!(together.iter().collect::<Vec<_>>(), singly.iter().collect::<Vec<_>>());
+                prop_assert_eq!(together.len(), singly.len());
+            }
+        }
+
         #[test]
         fn it_is_a_set(changes in prop::collection::vec((any::<bool>(), 0_u64..60, 0_u64..12), 1..40)) {
             let (mut set, mut model) = (RangeSet::default(), BTreeSet::new());
