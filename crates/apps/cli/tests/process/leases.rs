@@ -64,7 +64,13 @@ fn a_signal_ends_the_command_with_its_children() {
         assert_eq!(working.ended(), Some(0), "{signal:?}");
     }
     let attempt = ["queue", "work", "jobs", "-g", "g", "--exit-when-empty", "--", "printenv", "HIGHWATER_ATTEMPT"];
-    assert_eq!(fixture.text(&attempt), "1\n", "the message was released");
+    // After its second release, the message is not due for 100 ms.
+    let mut printed = String::new();
+    until("the message is delivered again", || {
+        printed = fixture.text(&attempt);
+        !printed.is_empty()
+    });
+    assert_eq!(printed, "1\n", "the message was released");
 
     let mut working = Working::start(&fixture, "other");
     working.signal(Signal::INT);
