@@ -195,7 +195,7 @@ async fn publish_versions(cluster: &Cluster, is_over: &Cell<bool>) -> Vec<u64> {
     let mut confirmed = Vec::new();
     for version in (0..).take_while(|_| !is_over.get()) {
         let request = format!("POST /v1/topics/{QUEUE}/messages?key={}&delay={}", version % KEYS, dice.below(500));
-        let answer = cluster.http(dice.index(3), &request, "", &json!(version)).await;
+        let answer = cluster.http(dice.index(3), &request, "", &json!(version.to_string())).await;
         confirmed.extend(answer.filter(|(status, _)| *status == 201).map(|_| version));
         sleep(dice.millis(10, 100)).await;
     }
