@@ -38,7 +38,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 34] = [
+const FOR_EVERYBODY: [&str; 35] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -57,6 +57,7 @@ const FOR_EVERYBODY: [&str; 34] = [
     "list_named_queues",
     "list_policies",
     "list_queues",
+    "list_schedules",
     "list_topics",
     "list_transactions",
     "list_virtual_hosts",
