@@ -22,7 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Returns the notes that account for the copied messages of occurrences which seem to be due.
 pub(crate) async fn progress_in_log(basis: &Basis, agenda: &Agenda) -> Result<Vec<Note>> {
     let partition = &basis.replica.handle;
-    let end = partition.queues().with_image(|image| image.copied_below());
+    let end = partition.copied_below();
     let Some(first_due) = agenda.first_due().filter(|_| end > Offset::ZERO) else { return Ok(Vec::new()) };
     let mut from = partition.resolve(Position::Timestamp(first_due)).await?.offset;
     let mut advanced = BTreeMap::<String, Progress>::new();

@@ -87,7 +87,7 @@ impl ScheduleService {
         progress: &Progress,
     ) -> Option<String> {
         let is_skipping = progress.runs.first().is_some_and(|run| run.outcome == Outcome::Skipped);
-        if is_skipping && partition.queues().with_image(|image| image.queues().len() == 0) {
+        if is_skipping && !partition.has_queues() {
             return Some(
                 "its topic has no queue that could finish the last message; create one, or allow overlaps".to_owned(),
             );

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use highwater_api_core::{ApiError, Budget, Result, locked};
 use highwater_api_log::local_replica::LocalReplica;
 use highwater_api_log::produce::plain::batch_of;
-use highwater_broker::partition::{Acks, Conditions, PartitionHandle, Receipts};
+use highwater_broker::partition::{Acks, Conditions, Receipts};
 use highwater_groups::queue::notes::Notes;
 use highwater_metadata::MetadataImage;
 use highwater_metadata::schedule::Schedule;
 use highwater_proto::v1;
 use highwater_runtime::blocking;
 use highwater_types::batch::HEADER_BYTES;
-use highwater_types::{Offset, Term, Timestamp, TopicPartition};
+use highwater_types::{Term, Timestamp, TopicPartition};
 
 use crate::agenda::Agenda;
 use crate::progress::{self, Outcome, Progress};
@@ -169,14 +169,5 @@ fn obstacle(schedule: &Schedule, progress: &Progress, basis: &Basis) -> Option<O
         return Some(Outcome::Refused);
     }
     let last = progress.last_offset.filter(|_| schedule.skips_overlap)?;
-    is_unfinished(&basis.replica.handle, last).then_some(Outcome::Skipped)
-}
-
-/// Without a queue, nobody has finished a message yet: the first worker creates one.
-fn is_unfinished(partition: &PartitionHandle, offset: Offset) -> bool {
-    let queues = partition.queues().image();
-    if queues.queues().next().is_none() {
-        return offset >= partition.watermarks().log_start;
-    }
-    queues.queues().any(|(group, _)| partition.queues().is_open(group, offset))
+    basis.replica.handle.is_unfinished(last).then_some(Outcome::Skipped)
 }

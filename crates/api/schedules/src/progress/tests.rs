@@ -1,3 +1,5 @@
+//! The outcomes of occurrences after outages, steps of the clock, and changes of their schedule.
+
 use highwater_metadata::schedule::{ScheduledMessage, Timing};
 use highwater_types::{PartitionId, TopicName};
 use proptest::prelude::*;

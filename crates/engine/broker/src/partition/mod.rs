@@ -27,6 +27,7 @@ mod open_since;
 mod own_entries;
 mod pending;
 pub mod producers;
+mod queue_facts;
 mod read;
 mod receipts;
 mod records;

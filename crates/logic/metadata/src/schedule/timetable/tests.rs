@@ -1,3 +1,5 @@
+//! The times of cron expressions and intervals, above all around changes of summer time.
+
 use proptest::prelude::*;
 
 use super::*;

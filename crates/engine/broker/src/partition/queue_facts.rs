@@ -1,0 +1,25 @@
+//! What all queues of a partition together say about its messages, for those who write messages and never lease one.
+
+use highwater_types::Offset;
+
+use super::PartitionHandle;
+
+impl PartitionHandle {
+    pub fn has_queues(&self) -> bool {
+        self.queues.with_image(|image| image.queues().len() > 0)
+    }
+
+    /// Returns whether a message is neither done nor dead in some queue. Without a queue, nobody has finished it yet: the
+    /// first worker creates one.
+    pub fn is_unfinished(&self, offset: Offset) -> bool {
+        if !self.has_queues() {
+            return offset >= self.watermarks().log_start;
+        }
+        self.queues.image().queues().any(|(group, _)| self.queues.is_open(group, offset))
+    }
+
+    /// Returns the offset before which the records are those of a cluster from which this one has taken over.
+    pub fn copied_below(&self) -> Offset {
+        self.queues.with_image(|image| image.copied_below())
+    }
+}
