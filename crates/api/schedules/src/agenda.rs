@@ -62,7 +62,7 @@ impl Agenda {
 
     /// Returns the schedule that has been due for the longest time.
     pub(crate) fn peek_due(&self, now: Timestamp) -> Option<&Arc<Schedule>> {
-        self.due.values().next().filter(|_| self.has_due(now))
+        if self.has_due(now) { self.due.values().next() } else { None }
     }
 
     pub(crate) fn remove_first(&mut self) {

@@ -23,7 +23,10 @@ const READ_BYTES: usize = 1 << 20;
 pub(crate) async fn progress_in_log(basis: &Basis, agenda: &Agenda) -> Result<Vec<Note>> {
     let partition = &basis.replica.handle;
     let end = partition.copied_below();
-    let Some(first_due) = agenda.first_due().filter(|_| end > Offset::ZERO) else { return Ok(Vec::new()) };
+    if end == Offset::ZERO {
+        return Ok(Vec::new());
+    }
+    let Some(first_due) = agenda.first_due() else { return Ok(Vec::new()) };
     let mut from = partition.resolve(Position::Timestamp(first_due)).await?.offset;
     let mut advanced = BTreeMap::<String, Progress>::new();
     while from < end {

@@ -50,7 +50,9 @@ impl ScheduleService {
         let local = || self.describe_at_leader(id, &schedule);
         let mut answer = self.at_leader(id, self.may_ask_others(), methods::DESCRIBE_SCHEDULE, &request, local).await?;
         // The leader does not know the client.
-        if let Some(shown) = answer.schedule.as_mut().filter(|_| !self.sees_message(&schedule)) {
+        if let Some(shown) = answer.schedule.as_mut()
+            && !self.sees_message(&schedule)
+        {
             shown.record = None;
         }
         Ok(answer)

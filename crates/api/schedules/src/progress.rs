@@ -158,7 +158,10 @@ impl Progress {
     /// Gives an outcome to all due occurrences but the last `kept` ones.
     fn leave_out(&mut self, outcome: Outcome, kept: u64, timetable: &Timetable, now: Timestamp) {
         let occurrences = timetable.count(self.through, now).saturating_sub(kept);
-        let Some(planned) = timetable.next_after(self.through).filter(|_| occurrences > 0) else { return };
+        if occurrences == 0 {
+            return;
+        }
+        let Some(planned) = timetable.next_after(self.through) else { return };
         self.through = self.last_before(kept, timetable, now);
         self.add(Run { outcome, planned, occurrences, at: now, offset: None, place: None });
     }

@@ -122,13 +122,18 @@ impl Draft {
         let bytes_max = basis.replica.message_bytes_max().min(BYTES_MAX).saturating_sub(HEADER_BYTES);
         let mut draft = Self::default();
         let mut advanced = Vec::new();
-        while let Some(schedule) = agenda.peek_due(now).filter(|_| advanced.len() < SCHEDULES_MAX).cloned() {
-            let room = bytes_max.saturating_sub(draft.bytes) / message::bytes_of(&schedule);
+        while advanced.len() < SCHEDULES_MAX
+            && let Some(schedule) = agenda.peek_due(now).cloned()
+        {
+            let record_bytes = message::bytes_of(&schedule);
+            let room = bytes_max.saturating_sub(draft.bytes) / record_bytes;
             if room == 0 && !draft.records.is_empty() {
                 break;
             }
             agenda.remove_first();
+            let earlier_records = draft.records.len();
             let progress = draft.add(&schedule, basis, room, now)?;
+            draft.bytes += (draft.records.len() - earlier_records) * record_bytes;
             advanced.push((schedule, progress));
         }
         // Only now, because one that is still due must not enter the batch twice.
@@ -144,7 +149,6 @@ impl Draft {
         for planned in progress.select(schedule, &timetable, obstacle, now).into_iter().take(room) {
             progress.note_in_batch(planned, u32::try_from(self.records.len()).unwrap_or(u32::MAX), now);
             self.records.push(message::of_occurrence(schedule, planned));
-            self.bytes += message::bytes_of(schedule);
         }
         for ((outcome, total), (_, earlier)) in progress.totals().into_iter().zip(before) {
             let occurrences = total - earlier;
@@ -168,6 +172,8 @@ fn obstacle(schedule: &Schedule, progress: &Progress, basis: &Basis) -> Option<O
         }
         return Some(Outcome::Refused);
     }
-    let last = progress.last_offset.filter(|_| schedule.skips_overlap)?;
-    basis.replica.handle.is_unfinished(last).then_some(Outcome::Skipped)
+    if !schedule.skips_overlap {
+        return None;
+    }
+    basis.replica.handle.is_unfinished(progress.last_offset?).then_some(Outcome::Skipped)
 }

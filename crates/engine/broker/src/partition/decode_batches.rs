@@ -75,15 +75,9 @@ impl Decompressed {
 
     /// Counts a record that is only looked at, or one that cannot be read, as if it had been built.
     pub(crate) fn count_view(&mut self, batch: &BatchHeader, record: Option<&RecordView<'_>>) {
-        if batch.compression == Compression::None {
-            return;
+        if batch.compression != Compression::None {
+            self.bytes += size_of::<Record>() + record.map_or(0, viewed_bytes);
         }
-        let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
-        self.bytes += size_of::<Record>();
-        let Some(record) = record else { return };
-        let headers =
-            record.headers.iter().map(|(name, value)| size_of::<RecordHeader>() + name.len() + length(*value));
-        self.bytes += length(record.key) + length(record.value) + headers.sum::<usize>();
     }
 
     pub(crate) const fn is_enough(&self) -> bool {
@@ -97,10 +91,23 @@ pub fn is_compressed(batch: &Bytes) -> bool {
 
 /// Returns the memory of a record's key, value and headers.
 pub(super) fn decoded_bytes(record: &Record) -> usize {
-    let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-    let headers =
-        record.headers.iter().map(|it| size_of::<RecordHeader>() + it.name.as_bytes().len() + length(&it.value));
-    length(&record.key) + length(&record.value) + headers.sum::<usize>()
+    let headers = record.headers.iter().map(|header| (header.name.as_bytes(), header.value.as_deref()));
+    bytes_of_parts(record.key.as_deref(), record.value.as_deref(), headers)
+}
+
+fn viewed_bytes(record: &RecordView<'_>) -> usize {
+    let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), *value));
+    bytes_of_parts(record.key, record.value, headers)
+}
+
+fn bytes_of_parts<'a>(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> usize {
+    let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
+    let headers = headers.map(|(name, value)| size_of::<RecordHeader>() + name.len() + length(value));
+    length(key) + length(value) + headers.sum::<usize>()
 }
 
 /// Copies the bytes of a record. As slices, they would keep its whole decompressed batch in memory.

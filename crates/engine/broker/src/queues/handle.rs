@@ -1,8 +1,8 @@
 //! The handle through which the service uses the queues of a partition.
 
 use highwater_groups::queue::{
-    Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
-    QueuesImage, TenantChange, Terms, WorkerId,
+    Acquired, Answer, Command, Context, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig, QueuesImage,
+    TenantChange, Terms, WorkerId,
 };
 use highwater_groups::transaction::{QueueAck, Transaction};
 use highwater_metadata::QueueRetention;
@@ -236,8 +236,7 @@ impl QueueHandle {
 
     /// Returns whether a message of an existing queue group is neither done nor dead.
     pub fn is_open(&self, group: &GroupId, offset: Offset) -> bool {
-        let is_open = |queue: &Queue| !queue.is_done(offset) && !queue.entry(offset).is_some_and(Entry::is_dead);
-        self.image.lock().queue(group).is_some_and(is_open)
+        self.image.lock().queue(group).is_some_and(|queue| queue.is_open(offset))
     }
 
     /// Returns the result that a worker left with the ack of a message, until it expires.

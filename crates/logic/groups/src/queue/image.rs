@@ -185,6 +185,11 @@ impl Queue {
         offset < self.start || self.done.range_of(offset).is_some()
     }
 
+    /// Returns whether a message is neither done nor a dead letter.
+    pub fn is_open(&self, offset: Offset) -> bool {
+        !self.is_done(offset) && !self.entry(offset).is_some_and(Entry::is_dead)
+    }
+
     /// Returns how a message ended; `None` if it is not done.
     pub fn ending(&self, offset: Offset) -> Option<Ending> {
         self.is_done(offset).then(|| self.endings.of(offset))

@@ -15,7 +15,7 @@ use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::LeaseTable;
 use super::step::{Step, View};
-use crate::queue::entry::{DropCause, Entry};
+use crate::queue::entry::DropCause;
 use crate::queue::ids::KeyHash;
 use crate::queue::image::{Queue, Replacement};
 use crate::queue::limits;
@@ -103,7 +103,7 @@ impl KeyIndex {
         if self.offsets_to_sweep > 0 {
             return;
         }
-        self.newest.retain(|_, newest| is_open(queue, newest.offset));
+        self.newest.retain(|_, newest| queue.is_open(newest.offset));
         self.newest.shrink_to(2 * self.newest.len());
         self.inherited.retain(|offset, _| *offset >= self.cursor);
         self.inherited.shrink_to_fit();
@@ -137,7 +137,7 @@ impl LeaseTable {
         }
         index.sweep(queue, scan.range.len());
         let start = std::mem::replace(&mut index.cursor, scan.range.end);
-        let open = scan.messages.iter().filter(|message| message.offset >= start && is_open(queue, message.offset));
+        let open = scan.messages.iter().filter(|message| message.offset >= start && queue.is_open(message.offset));
         let replacements: Vec<_> = open.filter_map(|message| self.note_key(step, &mut index, message)).collect();
         if !replacements.is_empty() {
             step.record(Change::Replaced { replacements });
@@ -147,7 +147,10 @@ impl LeaseTable {
 
     /// Makes a message the newest of its key, and cancels the one before it if that waits.
     fn note_key(&mut self, step: &mut Step<'_>, index: &mut KeyIndex, message: &Message) -> Option<Replacement> {
-        let key = message.key.filter(|_| message.is_version)?;
+        if !message.is_version {
+            return None;
+        }
+        let key = message.key?;
         let earlier = index.newest.get(&key).copied();
         if earlier.is_none() && index.newest.len() >= step.view.entries_max() {
             return None;
@@ -197,8 +200,4 @@ fn may_replace(view: View<'_>, earlier: Newest, newer: &Message) -> bool {
     // Each one that ends out of turn takes room in the window, which deliveries need more.
     let has_room = view.queue.done().len() < view.entries_max() / 2;
     !has_waited && !is_redriven && has_room
-}
-
-fn is_open(queue: &Queue, offset: Offset) -> bool {
-    !queue.is_done(offset) && !queue.entry(offset).is_some_and(Entry::is_dead)
 }

@@ -167,7 +167,8 @@ impl Tenants {
 
     /// Makes a message deliverable. With `is_last`, it goes behind those that its tenant has now, whatever its offset.
     pub(super) fn add_ready(&mut self, slot: &Slot, is_last: bool) {
-        let turn = self.state(slot.tenant).filter(|_| is_last).map(|state| state.left + u64::from(state.ready));
+        let behind_all = |state: &State| state.left + u64::from(state.ready);
+        let turn = if is_last { self.state(slot.tenant).map(behind_all) } else { None };
         self.ready.insert(slot, turn);
         self.change(slot.tenant, |state| {
             state.ready += 1;
@@ -301,7 +302,7 @@ impl Tenants {
             next,
         });
         let is_short = self.is_short(state);
-        let wants_from = state.runs.front().filter(|_| is_short).map(|run| run.start);
+        let wants_from = if is_short { state.runs.front().map(|run| run.start) } else { None };
 
         let Some(state) = self.states.get_mut(index as usize) else { return };
         state.is_short = is_short;

@@ -111,14 +111,17 @@ impl Tenants {
 
     /// Returns when a tenant gets the token that its deliverable messages wait for.
     pub(super) fn next_token_at(&self, state: &State) -> Option<Moment> {
-        let pace = self.rules.for_tenant(state.id).pace.filter(|_| state.ready > 0)?;
+        if state.ready == 0 {
+            return None;
+        }
+        let pace = self.rules.for_tenant(state.id).pace?;
         state.bucket.next_token_at(pace, self.now)
     }
 
     /// Returns until when a tenant without messages is remembered; `None` if it is forgotten now.
     pub(super) fn end_of_memory(&self, state: &State) -> Option<Moment> {
         let has_room = state.timer.is_some() || self.timers.len() < self.entries_max / 8;
-        state.bucket.full_at(self.now).filter(|_| has_room)
+        if has_room { state.bucket.full_at(self.now) } else { None }
     }
 
     pub(super) fn bucket_of_unknown(&self, id: Tenant) -> Bucket {
