@@ -140,6 +140,43 @@ fn a_job_that_comes_back_after_its_successor_has_arrived_is_replaced_then() {
 }
 
 #[test]
+fn the_next_leader_replaces_a_job_whose_successor_is_finished() {
+    let mut world = World::new(config());
+    world.produce(Some(1), 0);
+    assert_eq!(world.take(), Some(0));
+    world.produce(Some(1), 0);
+    assert_eq!(world.take(), Some(1));
+    world.ack(1);
+    // More replacements than a queue remembers.
+    let last = (0..12_000).map(|_| world.produce(Some(2), 0)).max().unwrap();
+    world.settle_down();
+    assert_eq!(world.replaced_by(0), None);
+    world.crash();
+    assert_eq!(world.take_all(), [last]);
+    assert_eq!(world.leader.queue().ending(offset(0)), Some(Ending::Cancelled));
+}
+
+#[test]
+fn the_cap_does_not_keep_a_job_that_has_been_delivered() {
+    for fails_first in [false, true] {
+        let mut world = World::new(config());
+        world.produce(Some(1), 0);
+        assert_eq!(world.take(), Some(0));
+        let failure = Outcome::Fail { reason: Reason::new("down"), retry_after_ms: Some(2 * WITHIN_MS) };
+        let fail = || Command::Settle { worker: worker(), outcomes: vec![(world.leases[&0], failure.clone())] };
+        let [early, late] = [fails_first.then(fail), (!fails_first).then(fail)];
+        early.map(|command| world.decide(command));
+        world.wait(WITHIN_MS);
+        world.produce(Some(1), 0);
+        assert_eq!(world.take(), Some(1));
+        late.map(|command| world.decide(command));
+        world.wait(3 * WITHIN_MS);
+        assert_eq!(world.take(), None);
+        assert_eq!(world.replaced_by(0), Some(1));
+    }
+}
+
+#[test]
 fn the_successor_of_an_ordered_message_does_not_wait_for_the_commit() {
     let mut world = World::new(QueueConfig { order: Order::Key, ..config() });
     world.produce(Some(1), 0);
@@ -238,12 +275,16 @@ struct Model {
     open: BTreeMap<u64, (Option<u64>, Timestamp)>,
     newest: BTreeMap<u64, u64>,
     replaced: BTreeMap<u64, u64>,
+    /// The running jobs that have successors.
+    outdated: BTreeMap<u64, u64>,
 }
 
 impl Model {
     fn add(&mut self, world: &World, number: u64, key: Option<u64>, mut since: Timestamp) {
-        let earlier = key.and_then(|key| self.newest.insert(key, number)).filter(|it| !world.leases.contains_key(it));
-        if let Some(earlier) = earlier
+        let earlier = key.and_then(|key| self.newest.insert(key, number));
+        if let Some(running) = earlier.filter(|it| world.leases.contains_key(it)) {
+            self.outdated.insert(running, number);
+        } else if let Some(earlier) = earlier
             && let Some((_, first)) = self.open.get(&earlier).copied()
             && world.log[number as usize].timestamp.ms_since(first) < WITHIN_MS
         {
@@ -259,6 +300,10 @@ impl Model {
         self.newest.clear();
         for (number, (key, since)) in std::mem::take(&mut self.open) {
             self.add(world, number, key, since);
+        }
+        for (number, successor) in std::mem::take(&mut self.outdated) {
+            self.open.remove(&number);
+            self.replaced.insert(number, successor);
         }
     }
 }
@@ -279,11 +324,13 @@ proptest! {
                     if let Some(number) = world.leases.keys().next().copied() {
                         world.ack(number);
                         model.open.remove(&number);
+ model.outdated.remove(&number);
                     }
                 }
                 Op::Wait(ms) => world.wait(ms),
                 Op::Crash => {
                     world.crash();
+                    world.wait(0);
                     model.crash(&world);
                 }
             }

@@ -270,7 +270,7 @@ impl Queue {
             Change::Copied { target, ranges } => self.note_copies(*target, ranges),
             Change::Marked { mark, rewinds } => self.move_to(*mark, *rewinds),
             Change::TenantsLimited { changes } => self.limit_tenants(changes),
-            Change::Replaced { replacements } => self.replacements.add(replacements),
+            Change::Replaced { replacements } => self.add_replacements(replacements),
             Change::Adopted { outline } => self.adopt(outline),
             Change::EntriesAdopted { entries } => self.adopt_entries(entries),
             Change::ResultKept { .. }

@@ -1,4 +1,5 @@
 //! Which messages were replaced by which. Only the newest [`REPLACEMENTS_MAX`] are kept; an older one is known as cancelled.
+//! A message that was running when its successor arrived is kept as well until it ends, so that the next leader replaces it.
 
 use highwater_types::wire::{DecodeError, Field, Fields};
 use highwater_types::{Offset, Timestamp, message};
@@ -11,7 +12,7 @@ use crate::queue::limits::REPLACEMENTS_MAX;
 /// The memory of a replacement in its tree.
 const REPLACEMENT_BYTES: usize = 128;
 
-/// A waiting message was cancelled for a newer one with its key.
+/// A message was cancelled for a newer one with its key, or will be if its worker does not finish it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replacement {
     pub offset: Offset,
@@ -27,11 +28,9 @@ message! { Replacement { offset = 1, by = 2, since = 3 } }
 pub(super) struct Replacements(RedBlackTreeMapSync<(Offset, Offset), Timestamp>);
 
 impl Replacements {
-    pub(super) fn add(&mut self, replacements: &[Replacement]) {
-        let newest = replacements.iter().rev().take(REPLACEMENTS_MAX);
-        newest.for_each(|it| self.0.insert_mut((it.by, it.offset), it.since));
-        while let Some(oldest) = self.0.first().map(|(key, _)| *key).filter(|_| self.0.size() > REPLACEMENTS_MAX) {
-            self.0.remove_mut(&oldest);
+    fn add(&mut self, replacements: &[Replacement]) {
+        for replacement in replacements {
+            self.0.insert_mut((replacement.by, replacement.offset), replacement.since);
         }
     }
 
@@ -57,6 +56,16 @@ impl Field for Replacements {
 }
 
 impl Queue {
+    pub(super) fn add_replacements(&mut self, replacements: &[Replacement]) {
+        self.replacements.add(replacements);
+        let surplus = self.replacements.0.size().saturating_sub(REPLACEMENTS_MAX);
+        let ended = self.replacements.0.keys().copied().filter(|(_, offset)| !self.is_open(*offset));
+        let oldest: Vec<_> = ended.take(surplus).collect();
+        for key in &oldest {
+            self.replacements.0.remove_mut(key);
+        }
+    }
+
     /// Returns the message that has replaced this one.
     pub fn replaced_by(&self, offset: Offset) -> Option<Offset> {
         if self.ending(offset) != Some(Ending::Cancelled) {

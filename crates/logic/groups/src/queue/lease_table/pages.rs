@@ -131,6 +131,10 @@ impl<V> OffsetMap<V> {
         let (number, bit) = split(offset);
         let place = self.place_of(number).unwrap_or_else(|| self.add_page(number));
         let Some(page) = self.pages.get_mut(place).filter(|page| page.bits & bit == 0) else { return false };
+        // Doubling would waste a quarter of the pages that have few values.
+        if page.values.len() == page.values.capacity() && (4..16).contains(&page.values.len()) {
+            page.values.reserve_exact(4);
+        }
         match page.bits < bit {
             true => page.values.push_back(value),
             false => page.values.insert(page.rank(bit), value),
@@ -142,7 +146,7 @@ impl<V> OffsetMap<V> {
     fn add_page(&mut self, number: u64) -> usize {
         // A page is likely to get as many values as the one before it.
         let before = number.checked_sub(1).and_then(|number| self.pages.get(self.place_of(number)?));
-        let values = VecDeque::with_capacity(before.map_or(0, |page| page.values.len().next_power_of_two()));
+        let values = VecDeque::with_capacity(before.map_or(0, |page| page.values.len().next_multiple_of(4)));
         self.places.insert(number, self.pages.len());
         self.pages.push(Page { number, bits: 0, values });
         self.pages.len() - 1

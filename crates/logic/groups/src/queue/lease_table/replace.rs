@@ -5,8 +5,9 @@
 //!
 //! Invariants:
 //! - Only a message that has a later one with its key is replaced, and never one that a worker has. If the
-//!   worker does not finish it, it is replaced then, so that no retry runs after a newer message.
-//! - Messages replace each other for `replace_within_ms` from the first of them. Then the waiting one stays.
+//!   worker does not finish it, it is replaced then, also under another leader.
+//! - Messages replace each other for `replace_within_ms` from the first of them. Then one that has not been delivered
+//!   yet stays.
 //! - A key that is not in the index costs a delivery, and never a message.
 
 use std::collections::HashMap;
@@ -14,6 +15,7 @@ use std::collections::HashMap;
 use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::LeaseTable;
+use super::slots::State;
 use super::step::{Step, View};
 use crate::queue::entry::DropCause;
 use crate::queue::ids::KeyHash;
@@ -62,10 +64,13 @@ impl KeyIndex {
             // A message has replaced two others if one of them was running when its leader failed.
             inherited.entry(by).and_modify(|first: &mut Timestamp| *first = since.min(*first)).or_insert(since);
         }
+        // Their successors may be finished, and are then not read again.
+        let is_outdated = |it: &Replacement| view.queue.is_open(it.offset) && !is_redriven(view.queue, it.offset);
+        let outdated = view.queue.replacements().filter(is_outdated).map(|it| (it.offset, it)).collect();
         Some(Box::new(Self {
             newest: HashMap::new(),
             inherited,
-            outdated: HashMap::new(),
+            outdated,
             returned: Vec::new(),
             offsets_to_sweep: 0,
             cursor: view.queue.start(),
@@ -107,6 +112,7 @@ impl KeyIndex {
         self.newest.shrink_to(2 * self.newest.len());
         self.inherited.retain(|offset, _| *offset >= self.cursor);
         self.inherited.shrink_to_fit();
+        self.outdated.retain(|offset, _| queue.is_open(*offset));
         self.outdated.shrink_to(2 * self.outdated.len());
         self.offsets_to_sweep = (self.newest.len() + self.inherited.len()) as u64 / 4;
     }
@@ -157,12 +163,12 @@ impl LeaseTable {
         }
         let own_since = index.inherited.remove(&message.offset).unwrap_or(message.timestamp);
         index.newest.insert(key, Newest { offset: message.offset, since: own_since });
-        let earlier = earlier.filter(|earlier| may_replace(step.view, *earlier, message))?;
+        let earlier = earlier.filter(|earlier| self.may_replace(step.view, *earlier, message))?;
         let replacement = Replacement { offset: earlier.offset, by: message.offset, since: own_since };
         if !self.cancel_replaced(step, earlier.offset) {
             // Its wait has ended with its delivery, so the newer one does not continue it.
-            index.outdated.extend(self.slots.get(earlier.offset).map(|slot| (slot.offset, replacement)));
-            return None;
+            index.outdated.insert(earlier.offset, replacement);
+            return Some(replacement);
         }
         let since = earlier.since.min(own_since);
         index.newest.insert(key, Newest { offset: message.offset, since });
@@ -191,13 +197,19 @@ impl LeaseTable {
         step.drop_message(DropCause::Cancelled, offset);
         true
     }
+
+    fn may_replace(&self, view: View<'_>, earlier: Newest, newer: &Message) -> bool {
+        let is_leased = self.slots.get(earlier.offset).is_some_and(|slot| matches!(slot.state, State::Leased { .. }));
+        let has_failed = view.queue.entry(earlier.offset).is_some_and(|entry| entry.attempts > 0);
+        let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
+        let is_overdue = has_waited && !is_leased && !has_failed;
+        // Each one that ends out of turn takes room in the window, which deliveries need more.
+        let has_room = view.queue.done().len() < view.entries_max() / 2;
+        view.queue.is_open(earlier.offset) && !is_overdue && !is_redriven(view.queue, earlier.offset) && has_room
+    }
 }
 
-fn may_replace(view: View<'_>, earlier: Newest, newer: &Message) -> bool {
-    let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
-    // An operator has asked for this very message.
-    let is_redriven = view.queue.entry(earlier.offset).is_some_and(|entry| entry.is_redriven);
-    // Each one that ends out of turn takes room in the window, which deliveries need more.
-    let has_room = view.queue.done().len() < view.entries_max() / 2;
-    !has_waited && !is_redriven && has_room
+/// Returns whether an operator has asked for this very message.
+fn is_redriven(queue: &Queue, offset: Offset) -> bool {
+    queue.entry(offset).is_some_and(|entry| entry.is_redriven)
 }
