@@ -36,7 +36,7 @@ fn setting(kit: Kit) -> Option<Setting> {
     let data = TempDir::new().expect("a temporary folder");
     let (folder, program) = match kit {
         Kit::Python => (root().join("examples/python"), found),
-        Kit::Node | Kit::Confluent | Kit::Browser | Kit::Sqs | Kit::Redis => {
+        Kit::Node | Kit::Confluent | Kit::Browser | Kit::Sqs | Kit::Redis | Kit::Rhea | Kit::Jms => {
             (beside_packages(&found, data.path()), PathBuf::from("node"))
         }
     };

@@ -1,5 +1,6 @@
 //! The tier `clients`: other projects' clients and a browser against real nodes. `just test-clients` runs it.
 
+mod amqp10_clients;
 mod amqp_clients;
 mod client_scenarios;
 mod examples;

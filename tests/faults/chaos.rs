@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_tests::binary::highwater_binary;
-use highwater_tests::chaos::{Class, Plan, run};
+use highwater_tests::chaos::{AmqpClient, Class, Plan, run};
 use highwater_tests::examples::{Kit, installed_or_skip};
 use highwater_tests::history::{Counts, judge, recorder};
 use highwater_tests::kafka_clients::{Tool, installed};
@@ -37,9 +37,13 @@ fn librdkafka() -> Option<PathBuf> {
     installed(Tool::Python, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
 }
 
-/// Returns the Python that has pika, if it can be installed.
-fn pika() -> Option<PathBuf> {
-    installed_or_skip(Kit::Python, env!("CARGO_TARGET_TMPDIR"))
+/// Returns the client of one of the two versions of AMQP, if it can be installed.
+fn amqp(choice: u64) -> Option<AmqpClient> {
+    if choice.is_multiple_of(2) {
+        installed_or_skip(Kit::Python, env!("CARGO_TARGET_TMPDIR")).map(AmqpClient::Pika)
+    } else {
+        installed_or_skip(Kit::Rhea, env!("CARGO_TARGET_TMPDIR")).map(AmqpClient::Rhea)
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,13 +53,15 @@ async fn one_node_that_is_killed_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_lose_nothing() {
-    run(&highwater_binary(), Plan { pika: pika(), has_redis: true, ..Plan::short(seed()) }).await.assert_good();
+    let seed = seed();
+    run(&highwater_binary(), Plan { amqp: amqp(seed), has_redis: true, ..Plan::short(seed) }).await.assert_good();
 }
 
 /// `.config/nextest.toml` runs it alone: a wait for the CPU excuses a standstill, so beside other tests it would prove little.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_make_progress_while_links_fail() {
-    let plan = Plan { librdkafka: librdkafka(), pika: pika(), has_redis: true, ..Plan::links(seed()) };
+    let seed = seed();
+    let plan = Plan { librdkafka: librdkafka(), amqp: amqp(!seed), has_redis: true, ..Plan::links(seed) };
     run(&highwater_binary(), plan).await.assert_good();
 }
 
@@ -64,11 +70,12 @@ async fn clients_make_progress_while_links_fail() {
 #[ignore = "takes as long as requested: just chaos"]
 async fn three_nodes_at_length() {
     let seconds = number("HIGHWATER_CHAOS_SECONDS").unwrap_or(300);
+    let seed = seed();
     let mut plan = Plan {
         librdkafka: librdkafka(),
-        pika: pika(),
+        amqp: amqp(seed),
         has_redis: true,
-        ..Plan::long(seed(), Duration::from_secs(seconds))
+        ..Plan::long(seed, Duration::from_secs(seconds))
     };
     let only = classes("HIGHWATER_CHAOS_ONLY").unwrap_or_else(|| Class::ALL.to_vec());
     let without = classes("HIGHWATER_CHAOS_WITHOUT").unwrap_or_default();

@@ -20,6 +20,7 @@ use highwater_tests::upgrade::Verbs;
 use highwater_tests::wait::Deadline;
 use highwater_types::FeatureLevel;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The timeout for the last steps of an upgrade.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -116,6 +117,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if old_level < FeatureLevel::QUEUE_LIMITS.get() {
         tokio::task::block_in_place(|| refuses_limits(&new, &scene));
     }
+    if old_level < FeatureLevel::AMQP_10.get() {
+        refuses_amqp10(scene.cluster.amqp_address(1)).await;
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -189,6 +193,16 @@ fn refuses_a_standby(new: &Path, source: &str) {
     let refused = highwater(&binary, standby.address(), &["mirror", "create", "m", "--standby", "--from", source], b"");
     assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{refused:?}");
     standby.stop();
+}
+
+async fn refuses_amqp10(address: &str) {
+    const HEADER_AND_OPEN: &[u8] = b"AMQP\0\x01\0\0\0\0\0\x11\x02\0\0\0\0\x53\x10\xc0\x04\x01\xa1\x01c";
+    let mut stream = tokio::net::TcpStream::connect(address).await.expect("the port is open");
+    stream.write_all(HEADER_AND_OPEN).await.expect("the node reads");
+    let mut answer = Vec::new();
+    let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
+    let answer = String::from_utf8_lossy(&answer);
+    assert!(answer.contains("upgrade all nodes"), "{read:?}: {answer}");
 }
 
 async fn refuses_streams_and_channels(address: &str) {

@@ -10,7 +10,17 @@ from growth import expensive_requests
 from scene import APP, SENDERS
 
 # The operations that each front has at least. With fewer, its table was not understood.
-FRONTS = {"grpc": 112, "kafka": 60, "amqp": 60, "redis": 60, "sqs": 43, "http": 38, "management": 70, "console": 60}
+FRONTS = {
+    "grpc": 112,
+    "kafka": 60,
+    "amqp": 60,
+    "amqp10": 12,
+    "redis": 60,
+    "sqs": 43,
+    "http": 38,
+    "management": 70,
+    "console": 60,
+}
 
 
 @pytest.mark.parametrize("front", FRONTS)

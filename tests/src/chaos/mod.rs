@@ -13,14 +13,14 @@
 //! The seed determines the schedule and the values that are sent; the timing of real processes differs between runs.
 
 mod aim;
-pub mod fault;
+pub mod amqp;
+mod fault;
 pub mod files;
 pub mod finish;
 mod fronts;
 mod links;
 mod members;
 mod nodes;
-mod pika;
 pub mod plan;
 mod progress;
 mod redis;
@@ -32,6 +32,7 @@ pub mod thin;
 mod topics;
 pub mod workload;
 
+pub use amqp::AmqpClient;
 pub use fault::Class;
 pub use plan::Plan;
 pub use run::{Outcome, run};

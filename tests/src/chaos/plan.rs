@@ -33,8 +33,8 @@ pub struct Plan {
     pub has_fronts: bool,
     /// The Python that has confluent-kafka, with which librdkafka is among those clients.
     pub librdkafka: Option<PathBuf>,
-    /// The Python that has pika, with which an AMQP queue is published to and consumed.
-    pub pika: Option<PathBuf>,
+    /// The client with which an AMQP queue is published to and consumed.
+    pub amqp: Option<super::AmqpClient>,
     /// Whether a Redis stream is written to and consumed.
     pub has_redis: bool,
     /// The time between two sends of a producer.
@@ -82,7 +82,7 @@ impl Plan {
             crowd: Crowd { producers: 3, readers: 2, thin: 1, topic_makers: 1 },
             has_fronts: false,
             librdkafka: None,
-            pika: None,
+            amqp: None,
             has_redis: false,
             pause: Duration::from_millis(4),
             faults,
@@ -203,7 +203,7 @@ impl Plan {
             ("AMQP messages redelivered", 1),
             ("final states of AMQP queues", 1),
         ];
-        let counts = counts.into_iter().chain(of_amqp.into_iter().filter(|_| self.pika.is_some()));
+        let counts = counts.into_iter().chain(of_amqp.into_iter().filter(|_| self.amqp.is_some()));
         let counts = counts.chain(self.has_redis.then_some(("jobs acked", 5 * times)));
         let counts = counts.chain(self.required_of_fronts(times)).map(|(what, least)| (what.to_owned(), least));
         let faults = faults.iter().map(|(class, times)| (format!("faults: {}", class.name()), **times));

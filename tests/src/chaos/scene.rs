@@ -14,11 +14,11 @@ use highwater_client::{NewTopic, Topic};
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::inspect;
 
+use super::amqp::AmqpScript;
 use super::fault::Class;
 use super::files;
 use super::finish::{self, TIMEOUT};
 use super::fronts::Fronts;
-use super::pika::Pika;
 use super::plan::{Plan, RECORDS_DURING_FAULT};
 use super::progress::Progress;
 use super::redis::Redis;
@@ -50,7 +50,7 @@ pub struct Scene {
     pub setting: Setting,
     pub(super) progress: Progress,
     pub(super) fronts: Option<Fronts>,
-    pika: Option<Pika>,
+    amqp: Option<AmqpScript>,
     redis: Option<Redis>,
     /// The directory with the files of the run.
     pub(super) files: PathBuf,
@@ -105,7 +105,7 @@ impl Scene {
             history,
             setting,
             fronts: None,
-            pika: None,
+            amqp: None,
             redis: None,
             files,
             started,
@@ -125,8 +125,8 @@ impl Scene {
     pub async fn with_clients(binary: &Path, plan: Plan) -> (Self, Workload) {
         let mut scene = Self::set(binary, plan).await;
         let clients = scene.start_clients();
-        if let Some(python) = &scene.plan.pika {
-            scene.pika = Some(Pika::start(python, &scene.setting, &scene.files).await);
+        if let Some(client) = &scene.plan.amqp {
+            scene.amqp = Some(AmqpScript::start(client, &scene.setting, &scene.files).await);
             scene.announce_nodes();
         }
         if scene.plan.has_redis {
@@ -188,7 +188,7 @@ impl Scene {
     /// Tells the clients which nodes the cluster has now.
     fn announce_nodes(&self) {
         self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
-        self.pika.iter().for_each(|pika| pika.set_nodes(&self.cluster));
+        self.amqp.iter().for_each(|amqp| amqp.set_nodes(&self.cluster));
         self.redis.iter().for_each(|redis| redis.set_nodes(&self.cluster));
     }
 
@@ -291,13 +291,13 @@ impl Scene {
         self.revive().await;
         let setting = self.setting.clone();
         let has_damage = self.plan.faults.contains_key(&Class::FlipBit);
-        let (fronts, pika, redis) = (self.fronts.take(), self.pika.take(), self.redis.take());
+        let (fronts, amqp, redis) = (self.fronts.take(), self.amqp.take(), self.redis.take());
         finish::finish(&setting, workload, async || {
             if has_damage {
                 self.scrub().await;
             }
-            if let Some(pika) = pika {
-                pika.finish().await;
+            if let Some(amqp) = amqp {
+                amqp.finish().await;
             }
             if let Some(redis) = redis {
                 redis.finish().await;

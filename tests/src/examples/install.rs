@@ -19,6 +19,10 @@ pub enum Kit {
     Sqs,
     /// node-redis.
     Redis,
+    /// rhea, a client of AMQP 1.0.
+    Rhea,
+    /// The jars of Qpid JMS.
+    Jms,
 }
 
 /// Returns Python, or the folder with the packages for Node.js, and installs them below `folder` first if needed.
@@ -36,6 +40,8 @@ pub fn installed(kit: Kit, folder: &Path) -> Result<PathBuf, String> {
         Kit::Browser => "browser",
         Kit::Sqs => "sqs",
         Kit::Redis => "redis",
+        Kit::Rhea => "rhea",
+        Kit::Jms => "jms",
     };
     std::fs::create_dir_all(folder).expect("the build folder can be written");
     // Several tests and test processes may get here at the same time.

@@ -24,7 +24,10 @@ pub use highwater_api_relay::protocol::QueueStatus;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::QUEUE_GROUP;
 
-pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
+pub use self::channel::{
+    Channel, Confirmed, Consume, Delivery, Event, LinkTerms, Publish, Settlement, Sharing, TOPICS, TopicSubscription,
+    Transaction, Uncommitted,
+};
 pub use self::connection::{ChannelInfo, Connection, ConnectionInfo, ConsumerInfo, Peer};
 pub use self::hosts::LocalHosts;
 pub(crate) use self::limits::register_calls;

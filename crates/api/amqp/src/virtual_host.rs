@@ -8,8 +8,8 @@ use highwater_api_core::ApiError;
 use highwater_api_topology::{Declarations, Result};
 use highwater_broker::controller::ControllerError;
 use highwater_metadata::Reply;
-use highwater_routing::topology::{ConnectionId, DeclareQueue, Queue, Request};
-use highwater_types::Operation;
+use highwater_routing::topology::{Binding, ConnectionId, DeclareQueue, Destination, Home, Queue, Request};
+use highwater_types::{NodeId, Operation, PartitionId, TopicPartition};
 
 use crate::AmqpService;
 
@@ -88,6 +88,29 @@ impl VirtualHost {
             return Err(ApiError::from(ControllerError::WrongReply).into());
         };
         Ok((queue, is_new))
+    }
+
+    /// Returns the bindings with a key from an exchange to a destination, as far as the client may see them.
+    pub fn bindings_between(&self, source: &str, destination: &Destination, key: &str) -> Vec<Binding> {
+        let image = self.service.router.image();
+        let is_wanted = |it: &&Binding| it.source == source && it.destination == *destination && it.key == key;
+        self.bindings(&image).filter(is_wanted).cloned().collect()
+    }
+
+    /// Returns the node that serves the first partition of a queue if it is known, and all that have it.
+    pub fn nodes_of(&self, queue: &Queue) -> (Option<NodeId>, Vec<NodeId>) {
+        let topic = match queue.home {
+            Home::Memory { node, .. } => return (Some(node), vec![node]),
+            Home::Topic(topic) => topic,
+        };
+        let first = TopicPartition { topic, partition: PartitionId::new(0) };
+        let replicas = self.service.router.image().assignment(first).map(|it| it.replicas.to_vec()).unwrap_or_default();
+        (self.service.router.known_leader(first), replicas)
+    }
+
+    /// Returns the node to which the client is connected.
+    pub fn node(&self) -> NodeId {
+        self.service.router.node()
     }
 
     pub(crate) async fn until_led(&self, queue: &Queue) {

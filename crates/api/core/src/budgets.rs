@@ -168,7 +168,7 @@ budgets! {
     ShareSessions "share_sessions" = |_| a_quarter_beyond(10_000);
     /// The partitions in them.
     SharePartitions "share_partitions" = |_| a_quarter_beyond(1_000_000);
-    /// The transactions in which the node acks a message and publishes its results.
+    /// The transactions in which the node acks and publishes for a client.
     AckTransactions "ack_transactions" = |_| a_quarter_beyond(128);
     /// Events that wait for the audit topic.
     AuditEvents "audit_events" = |_| a_quarter_beyond(1_000);

@@ -3,12 +3,12 @@
 //! Never: forwards what a Kafka producer asks of its coordinator. In version 1 of that protocol the requests do not
 //! name their transaction, so one that was delayed at another node would count for the producer's next transaction.
 //!
-//! `ack` has the transactions that the node runs for queue workers, `native` the calls of Highwater's own
+//! `own` has the transactions that the node runs for the clients of queues, `native` the calls of Highwater's own
 //! producers, and `admin` the view of operators.
 
-mod ack;
 mod admin;
 mod native;
+mod own;
 
 use std::sync::Arc;
 
@@ -20,8 +20,9 @@ use highwater_groups::transaction::{Answer, Command, Ending, Status, Transaction
 pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer};
 use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicPartition};
 
-pub(crate) use self::ack::OwnProducers;
 pub use self::native::producer_of;
+pub(crate) use self::own::OwnProducers;
+pub use self::own::OwnTransaction;
 use crate::LogService;
 use crate::local_replica::LocalReplica;
 
@@ -43,6 +44,11 @@ enum Route {
 }
 
 impl Admission {
+    /// Returns the admission to a partition that an [`OwnTransaction`] has.
+    pub fn of_own(transaction: Transaction, partition: TopicPartition) -> Self {
+        Self { answer: Ok(transaction), partitions: Arc::new([partition]) }
+    }
+
     pub(crate) fn to(self, partition: TopicPartition) -> Result<Transaction> {
         // A partition that was opened after the question would get no marker.
         if self.partitions.contains(&partition) { self.answer } else { Err(AppendError::NoTransaction.into()) }
@@ -150,7 +156,7 @@ impl LogService {
         raises_epoch: bool,
     ) -> Result<Producer> {
         let id = self.transactional_id(id)?;
-        let ending = Ending { producer, is_commit, raises_epoch, ack: None, spare: None };
+        let ending = Ending::new(producer, is_commit, raises_epoch);
         Ok(self.coordinate(Route::Local, &id, Command::End(ending)).await?.producer)
     }
 

@@ -6,7 +6,7 @@
 //!                       share sessions, hosts and movers, which run beside the leader
 //! ```
 //!
-//! Owns: the handle of the engine; how messages are leased, read, routed and dead-lettered; the requests of operators.
+//! Owns: the handle of the engine; how messages are leased, read and dead-lettered; the requests of operators.
 //!
 //! Never: decides about a message; the engine does.
 
@@ -42,7 +42,6 @@ mod replay;
 mod restart;
 mod roles;
 mod room;
-mod router;
 mod seal;
 mod selection;
 mod service;
@@ -70,12 +69,13 @@ pub(crate) use self::conditions::Conditions;
 pub(crate) use self::consumers::stuck_text;
 pub use self::declared::Declared;
 pub use self::history::history_of;
-pub use self::local::{Batches, Body, Download, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking};
+pub use self::local::{
+    Batches, Body, Download, Excerpt, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking, host_name,
+};
 pub use self::metrics::QueueSource;
 pub use self::mover::{Mover, OVER_LENGTH, Rule};
 pub use self::names::{AMQP_KIND, ATTACHED_KIND, OWN_KIND, REDIS_KIND, SQS_KIND, is_declared_kind, listing};
 pub use self::partitions::CALLS_MAX;
-pub use self::router::{Delay, route_message};
 pub use self::seal::TopicSeal;
 pub use self::service::QueueService;
 pub use self::settings::default_queue_settings;

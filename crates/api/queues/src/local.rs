@@ -1,7 +1,9 @@
 //! A queue whose engine runs on this node: the operations that every protocol's requests come down to.
 
+mod annotations;
 mod assigned;
 mod batches;
+mod excerpt;
 mod inspect;
 mod memory;
 mod records;
@@ -22,6 +24,7 @@ use tokio::sync::oneshot::Receiver;
 
 pub(crate) use self::assigned::NO_NAME;
 pub use self::batches::Batches;
+pub use self::excerpt::Excerpt;
 pub use self::memory::MemoryQueue;
 pub use self::records::{Body, Records};
 pub use self::take::{Taken, Taking};
@@ -59,7 +62,7 @@ impl LocalQueue {
 
     /// Returns the queue for the host of a named queue, which is one worker for all its consumers.
     pub fn of_host(partition: PartitionHandle, group: &str) -> Result<Self> {
-        Ok(Self::new(partition, GroupId::new(group)?, WorkerId::new(QUEUE_GROUP)?))
+        Ok(Self::new(partition, GroupId::new(group)?, host_name()?))
     }
 
     /// Returns whether a worker has a message of any queue of a partition.
@@ -206,6 +209,11 @@ impl LocalQueue {
         while self.dead_count() > 0 && matches!(self.ask(command()).await?, Answer::Dead(Ok(step)) if step.has_more) {}
         Ok(())
     }
+}
+
+/// Returns the name under which the host of a named queue has its leases.
+pub fn host_name() -> Result<WorkerId> {
+    Ok(WorkerId::new(QUEUE_GROUP)?)
 }
 
 pub(crate) fn from(start: Offset) -> OffsetRange {

@@ -18,6 +18,7 @@ use std::task::{Context, Poll};
 use highwater_api_core::Result;
 use highwater_api_core::connections::folded;
 use highwater_api_relay::protocol::{Address, Stamp};
+use highwater_api_relay::router::Delay;
 use highwater_broker::planted::{Bug, is_planted};
 use highwater_groups::deletion::{Cause, waits_for};
 use highwater_groups::queue::{self as engine, DeathCause, Entry, EntryState, LeaseTable};
@@ -31,7 +32,7 @@ pub(crate) use self::task::Movers;
 pub(crate) use self::unrouted::DISCARDED;
 use self::unrouted::{Discarded, Waiting};
 use crate::local::from;
-use crate::{Body, Delay, Download, LocalQueue, Pending, QueueService, Records};
+use crate::{Body, Download, LocalQueue, Pending, QueueService, Records};
 
 /// The reason in the history of a message that made room for a newer one. It is stored, and must not change.
 pub const OVER_LENGTH: &str = "the queue exceeded its length limit";
@@ -200,6 +201,7 @@ impl Mover {
                     reason: DeathReason::MaxLength,
                     stamp,
                     delay: Delay::default(),
+                    annotations: None,
                     copy: Arc::default(),
                 },
             )
@@ -324,6 +326,7 @@ impl Mover {
             attempts,
             stamp,
             delay: Delay::default(),
+            annotations: self.queue.annotations(offset).map(Arc::new),
             copy: Arc::default(),
         };
         let size = message.as_ref().map_or(0, Body::size);

@@ -103,7 +103,7 @@ impl QueueService {
         token: AckToken,
         to: &[v1::Publication],
     ) -> v1::Settled {
-        let ack = QueueAck { at, group: queue.group.clone(), worker: queue.worker.clone(), token };
+        let ack = QueueAck { at, group: queue.group.clone(), worker: queue.worker.clone(), token, further: Vec::new() };
         let is_done = || queue.is_done(token.offset);
         let publishing = async { self.ack_and_publish(ack, &queue.results_of(token.offset, to).await?).await };
         match if is_done() { Ok(false) } else { publishing.await } {

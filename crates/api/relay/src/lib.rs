@@ -1,6 +1,7 @@
 //! Carries all queue work from one node to another over one gRPC stream: the links of channels, and the calls of workers.
 //!
-//! Owns: the encoding of calls, and the table of their [`Handlers`]; links, which hide where the host of a queue is.
+//! Owns: the encoding of calls, and the table of their [`Handlers`]; links, which hide where the host of a queue is; the
+//! hosts to which a message is routed.
 //!
 //! Never: knows what a call means. The subjects register their handlers, and their [`Hosts`].
 //!
@@ -16,6 +17,7 @@ mod originals;
 mod pieces;
 mod proto;
 pub mod protocol;
+pub mod router;
 mod send;
 mod serve;
 mod service;

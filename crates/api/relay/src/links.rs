@@ -50,6 +50,8 @@ pub enum Report {
     Cancelled(ConsumerId),
     /// The queue of this host has so many partitions.
     Partitions(Address, u32),
+    /// The answer of a host to [`Links::exhaust`].
+    Exhausted(Address, ConsumerId, u64),
     /// Something has happened that neither a confirm nor a nack can tell.
     Failed(Refusal),
 }
@@ -131,6 +133,20 @@ impl Links {
         }
     }
 
+    /// Asks a host to report when it has nothing more for a consumer.
+    pub fn exhaust(&mut self, address: Address, consumer: ConsumerId, number: u64) {
+        if let Some(link) = self.links.get_mut(&address) {
+            link.exhaust(consumer, number);
+        }
+    }
+
+    /// Sends a request that concerns only the present host, and so is not repeated to the next one.
+    pub fn tell(&self, address: Address, request: Request) {
+        if let Some(link) = self.links.get(&address) {
+            link.send(request);
+        }
+    }
+
     /// Ends a consumer without waiting for its host.
     pub fn cancel(&mut self, address: Address, consumer: ConsumerId) {
         if let Some(link) = self.links.get_mut(&address) {
@@ -157,12 +173,12 @@ impl Links {
             links.held_back.contains_key(&address) || !links.links.get(&address).is_some_and(Link::is_publishing)
         })
         .await;
-        let is_new = !self.links.contains_key(&address);
+        let is_only_count = matches!(call, Call::Status { .. }) && !self.links.contains_key(&address);
         self.answer = None;
         self.with_link(address, |link| link.call(call));
         self.until_answered(address).await;
         // A link keeps its host running, and a client may declare thousands of queues that it never uses.
-        if is_new && matches!(call, Call::Status { .. }) {
+        if is_only_count {
             self.remove(address);
         }
         self.answer.take().unwrap_or(Ok(None))
@@ -318,6 +334,9 @@ impl Links {
                 Notice::Delivered(item) => self.reports.push_back(Report::Delivered(address, item)),
                 Notice::Cancelled { consumer } => self.reports.push_back(Report::Cancelled(consumer)),
                 Notice::Partitions { count } => self.reports.push_back(Report::Partitions(address, count)),
+                Notice::Exhausted { consumer, number } => {
+                    self.reports.push_back(Report::Exhausted(address, consumer, number))
+                }
                 Notice::Answer(answer) => self.answer = Some(Ok(Some(answer))),
                 Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
                 Notice::Detached { reason } => self.lost(address, &reason),

@@ -1,18 +1,24 @@
 //! What a link and a host tell each other, and its encoding between nodes (feature level 9).
 
+mod status;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_api_core::ApiError;
 use highwater_api_core::connections::folded;
+use highwater_groups::queue::AckToken;
+use highwater_groups::transaction::Transaction;
 use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_routing::message::Message;
+use highwater_routing::table::Table;
 use highwater_routing::topology::{Queue, QueueId};
 use highwater_types::{
     ErrorCode, NodeId, Offset, PartitionId, Timestamp, TopicPartition, UserName, codes, message, oneof,
 };
 
+pub use self::status::QueueStatus;
 use crate::Proto;
 use crate::mailbox::Mailbox;
 
@@ -93,6 +99,21 @@ pub enum Request {
         consumer: ConsumerId,
         credit: Option<usize>,
     },
+    /// Asks for [`Notice::Exhausted`], until the next credit (feature level 29, as are the next two requests).
+    Exhaust {
+        consumer: ConsumerId,
+        number: u64,
+    },
+    /// Precedes the verdict on a message. With a delay, a message that returns waits for so long.
+    Annotate {
+        offset: Offset,
+        annotations: Table,
+        delay_ms: Option<u64>,
+    },
+    /// Ends a commit, which concerns the staged publications of a queue in memory and the messages of [`Call::Entrust`].
+    EndCommit {
+        is_committed: bool,
+    },
 }
 
 oneof! {
@@ -100,6 +121,8 @@ oneof! {
         Attach(attach) = 1, Publish(publication) = 2, Settle { verdict = 1, offsets = 2 } = 3, Flush {} = 4,
         Prefetch { count = 1 } = 5, Taken { bytes = 1 } = 6, Call(call) = 7, Detach {} = 8, Ask { call = 1, is_wait = 2 } = 9,
         Cancel { consumer = 1 } = 10, Extend(subscription) = 11, Credit { consumer = 1, credit = 2 } = 12,
+        Exhaust { consumer = 1, number = 2 } = 13, Annotate { offset = 1, annotations = 2, delay_ms = 3 } = 14,
+        EndCommit { is_committed = 1 } = 15,
     }
 }
 
@@ -129,9 +152,23 @@ pub struct Publication {
     pub is_dead_letter: bool,
     pub stamp: Stamp,
     pub when_full: WhenFull,
+    /// Set if it counts only with the commit of a transaction (feature level 29).
+    pub staging: Option<Box<Staging>>,
 }
 
-message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5, when_full = 6 } }
+message! {
+    Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5, when_full = 6, staging = 7 }
+}
+
+#[derive(Clone, Debug)]
+pub struct Staging {
+    /// `None` for a queue in memory, whose host waits for [`Request::EndCommit`].
+    pub transaction: Option<Transaction>,
+    /// The number of the transaction's earlier records in the partition.
+    pub position: u32,
+}
+
+message! { Staging { transaction = 1, position = 2 } }
 
 /// What a host does with a publication for which the disk or the memory has no room. Older nodes always refuse it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -174,7 +211,7 @@ impl Publication {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Subscription {
     pub consumer: ConsumerId,
     pub needs_ack: bool,
@@ -184,9 +221,24 @@ pub struct Subscription {
     pub since: i64,
     /// How many more messages the host may deliver, if the channel shares the prefetch among several partitions.
     pub credit: Option<usize>,
+    /// The selector of JMS that its messages match. It needs feature level 29, as do the next fields.
+    pub selector: Option<String>,
+    /// True if it gets copies of the messages, which stay in the queue.
+    pub is_browser: bool,
+    /// The offset at which a browser goes on under a new leader.
+    pub browses_from: Offset,
+    /// True if it keeps the message groups that it has got a message of.
+    pub keeps_groups: bool,
+    /// The number of a [`Request::Exhaust`] that has no answer yet.
+    pub exhausts: Option<u64>,
 }
 
-message! { Subscription { consumer = 1, needs_ack = 2, is_exclusive = 3, priority = 4, since = 5, credit = 6 } }
+message! {
+    Subscription {
+        consumer = 1, needs_ack = 2, is_exclusive = 3, priority = 4, since = 5, credit = 6, selector = 7, is_browser = 8,
+        keeps_groups = 9, exhausts = 10, browses_from = 11,
+    }
+}
 
 /// What becomes of a delivered message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,9 +251,11 @@ pub enum Verdict {
     Unsent,
     /// It goes back without a failure (feature level 17).
     Return,
+    /// The client has got it, and has not worked on it (feature level 29).
+    Release,
 }
 
-codes! { Verdict { Ack = 0, Reject = 1, Requeue = 2, Unsent = 3, Return = 4 } }
+codes! { Verdict { Ack = 0, Reject = 1, Requeue = 2, Unsent = 3, Return = 4, Release = 5 } }
 
 impl Verdict {
     /// Returns whether the message leaves the queue, which the host confirms with [`Notice::Settled`].
@@ -211,7 +265,7 @@ impl Verdict {
 }
 
 /// A request with an [`Answer`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Call {
     Subscribe(Subscription),
     Cancel {
@@ -233,12 +287,17 @@ pub enum Call {
     /// [`Call::Unseal`], or by leaving (feature level 25).
     Seal {},
     Unseal {},
+    /// Takes messages from the link, and returns their tokens for a transaction. Is refused unless the link has them all
+    /// (feature level 29).
+    Entrust {
+        offsets: Vec<Offset>,
+    },
 }
 
 oneof! {
     Call {
         Subscribe(subscription) = 1, Cancel { consumer = 1 } = 2, Leave {} = 3, Get {} = 4, Status { is_use = 1 } = 5,
-        Purge {} = 6, Drain {} = 7, CheckOthers {} = 8, Seal {} = 9, Unseal {} = 10,
+        Purge {} = 6, Drain {} = 7, CheckOthers {} = 8, Seal {} = 9, Unseal {} = 10, Entrust { offsets = 1 } = 11,
     }
 }
 
@@ -250,63 +309,10 @@ pub struct Answer {
     pub item: Option<Item>,
     /// True if a subscription conflicts with an exclusive one, or if a message found no memory in time.
     pub is_refused: bool,
+    pub tokens: Vec<AckToken>,
 }
 
-message! { Answer { status = 1, item = 2, is_refused = 3 } }
-
-/// The counts of a named queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct QueueStatus {
-    /// Messages that wait for a consumer.
-    pub ready: u64,
-    /// Messages that consumers have.
-    pub unacked: u64,
-    /// Dead letters that the queue has.
-    pub dead: u64,
-    /// Consumers that a channel has started.
-    pub consumers: u32,
-    /// Messages that were stored.
-    pub published: u64,
-    /// Messages that are acked or that consumers have.
-    pub delivered: u64,
-    /// Messages that were acked.
-    pub acked: u64,
-    /// Messages that channels published in a second, lately.
-    pub publish_rate: u64,
-    /// Messages that channels got in a second, lately.
-    pub deliver_rate: u64,
-    /// True while dead letters wait for a target.
-    pub owes_dead_letters: bool,
-    /// Dead letters that their target holds up. They also count as ready.
-    pub stalled: u64,
-    /// Messages whose delay has not ended. They do not count as ready.
-    pub delayed: u64,
-}
-
-message! {
-    QueueStatus {
-        ready = 1, unacked = 2, dead = 3, consumers = 4, published = 5, delivered = 6, acked = 7, publish_rate = 8,
-        deliver_rate = 9, owes_dead_letters = 10, stalled = 11, delayed = 12,
-    }
-}
-
-impl QueueStatus {
-    /// Adds the counts of a further partition. Every consumer is subscribed to all of them.
-    pub fn add(&mut self, part: &Self) {
-        self.ready += part.ready;
-        self.unacked += part.unacked;
-        self.dead += part.dead;
-        self.consumers = self.consumers.max(part.consumers);
-        self.published += part.published;
-        self.delivered += part.delivered;
-        self.acked += part.acked;
-        self.publish_rate += part.publish_rate;
-        self.deliver_rate += part.deliver_rate;
-        self.owes_dead_letters |= part.owes_dead_letters;
-        self.stalled += part.stalled;
-        self.delayed += part.delayed;
-    }
-}
+message! { Answer { status = 1, item = 2, is_refused = 3, tokens = 4 } }
 
 /// From a host to a link.
 #[derive(Clone, Debug)]
@@ -344,6 +350,11 @@ pub enum Notice {
     Partitions {
         count: u32,
     },
+    /// The consumer has used up its credit, or has got every message that is available for it.
+    Exhausted {
+        consumer: ConsumerId,
+        number: u64,
+    },
 }
 
 oneof! {
@@ -351,7 +362,7 @@ oneof! {
         Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3,
         Settled { offsets = 1, lost = 2 } = 4, Answer(answer) = 5,
         Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7, Replied { reply = 1, error = 2 } = 8,
-        HeldBack { reason = 1 } = 9, Partitions { count = 1 } = 10,
+        HeldBack { reason = 1 } = 9, Partitions { count = 1 } = 10, Exhausted { consumer = 1, number = 2 } = 11,
     }
 }
 
@@ -388,6 +399,11 @@ pub enum Stored {
         /// True if the cause lies in this message, so that others may succeed.
         is_of_message: bool,
     },
+    /// The transaction of a staged publication has to be aborted, and may succeed when it is repeated.
+    Interrupted {
+        reason: String,
+        lacks_room: bool,
+    },
 }
 
 impl Stored {
@@ -397,7 +413,7 @@ impl Stored {
             Self::Yes {} => None,
             Self::Gone {} => Some("the queue was deleted, or is in memory and full"),
             Self::Full {} => Some("the queue is full"),
-            Self::Failed { reason, .. } => Some(reason),
+            Self::Failed { reason, .. } | Self::Interrupted { reason, .. } => Some(reason),
         }
     }
 
@@ -406,7 +422,12 @@ impl Stored {
     }
 }
 
-oneof! { Stored { Yes {} = 1, Gone {} = 2, Full {} = 3, Failed { reason = 1, is_of_message = 2 } = 4 } }
+oneof! {
+    Stored {
+        Yes {} = 1, Gone {} = 2, Full {} = 3, Failed { reason = 1, is_of_message = 2 } = 4,
+        Interrupted { reason = 1, lacks_room = 2 } = 5,
+    }
+}
 
 /// A message on its way to a consumer.
 #[derive(Clone, Debug)]
@@ -419,9 +440,17 @@ pub struct Item {
     pub bytes: usize,
     /// The consumer timeout of its queue.
     pub timeout_ms: Option<u64>,
+    /// The number of its deliveries that have failed, or may have.
+    pub failures: u32,
+    /// True if it is for a browser, so that the link does not have the message.
+    pub is_copy: bool,
 }
 
-message! { Item { consumer = 1, offset = 2, is_redelivered = 3, message = 4, bytes = 5, timeout_ms = 6 } }
+message! {
+    Item {
+        consumer = 1, offset = 2, is_redelivered = 3, message = 4, bytes = 5, timeout_ms = 6, failures = 7, is_copy = 8,
+    }
+}
 
 /// The way back to a link.
 #[derive(Clone, Debug)]

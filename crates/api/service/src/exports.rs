@@ -28,11 +28,11 @@ pub mod management {
 
 pub mod messaging {
     pub use highwater_api_amqp::messaging::{
-        Channel, ChannelInfo, Connection, ConnectionInfo, Consume, ConsumerInfo, Delivery, Event, Peer, Publish,
-        Settlement,
+        Channel, ChannelInfo, Confirmed, Connection, ConnectionInfo, Consume, ConsumerInfo, Delivery, Event, LinkTerms,
+        Peer, Publish, Settlement, Sharing, TOPICS, TopicSubscription, Transaction, Uncommitted,
     };
     pub use highwater_api_relay::blocking::{Blocked, Blocking};
-    pub use highwater_api_relay::protocol::QueueStatus;
+    pub use highwater_api_relay::protocol::{ConsumerId, QueueStatus};
 }
 
 pub mod mirrors {

@@ -26,7 +26,7 @@ pub(crate) struct NodeArgs {
     /// The address for clients that speak the Kafka protocol; empty disables it [setting kafka.listen]
     #[arg(long, value_name = "IP:PORT")]
     kafka_listen: Option<String>,
-    /// The address for RabbitMQ's clients (AMQP 0-9-1); empty disables it [setting amqp.listen]
+    /// The address for RabbitMQ's clients (AMQP 0-9-1 and 1.0); empty disables it [setting amqp.listen]
     #[arg(long, value_name = "IP:PORT")]
     amqp_listen: Option<String>,
     /// The address for the clients of Redis's streams and channels; empty disables it [setting redis.listen]

@@ -7,3 +7,4 @@ mod lifecycle;
 mod limits;
 mod logins;
 mod methods;
+pub(crate) mod session;

@@ -5,9 +5,11 @@
 #![allow(clippy::print_stdout, reason = "a test that fails shows its seed and its faults")]
 
 mod amqp_queues;
+mod amqp_transactions;
 mod attached_promises;
 mod blocked_publishers;
 mod carried;
+mod client_ids;
 mod cluster;
 mod conditions;
 mod consumer_members;
@@ -61,6 +63,7 @@ macro_rules! table {
 table! {
     fronts {
         amqp: drivers::amqp::new,
+        amqp10: drivers::amqp10::new,
         grpc: drivers::grpc::new,
         http: drivers::http::new,
         lines: drivers::lines::new,

@@ -11293,6 +11293,9 @@ pub struct AmqpConnection {
     /// Empty unless requested.
     #[prost(message, repeated, tag = "15")]
     pub open_channels: ::prost::alloc::vec::Vec<AmqpChannel>,
+    /// The container id of a client of AMQP 1.0. Absent for one of AMQP 0-9-1.
+    #[prost(string, optional, tag = "16")]
+    pub container: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AmqpChannel {

@@ -101,7 +101,9 @@ impl FeatureLevel {
     pub const QUEUE_LIMITS: Self = Self::new(27);
     /// Schedules, notes that are stored with a batch, and messages that replace waiting ones.
     pub const SCHEDULES: Self = Self::new(28);
+    /// Messages of AMQP 1.0, selectors, the annotations of consumers, and transactions with the acks of several queues.
+    pub const AMQP_10: Self = Self::new(29);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SCHEDULES;
+    pub const NEWEST: Self = Self::AMQP_10;
 }

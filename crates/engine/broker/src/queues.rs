@@ -36,5 +36,5 @@ pub use activity::{Activity, Lent, Loans, OpenStream, WorkerCount};
 pub(crate) use decider::{QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 pub use error::QueueError;
 pub use handle::{QueueHandle, Reply, received};
-pub use headers::{check_header, is_for, message_of};
+pub use headers::{ScannedGroup, check_header, is_for, message_of};
 pub use retained::from_bytes as retained_record;

@@ -17,6 +17,7 @@ mod orphans;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_groups::queue::GroupId;
 use highwater_groups::transaction::{Answer, Command, QueueAck, Status, Transaction, TransactionalId};
 use highwater_proto::internal::v1::{ControlRequest, Error, control_request, control_response};
 use highwater_types::{ErrorCode, NodeId, TopicPartition, oneof, wire};
@@ -42,6 +43,9 @@ enum Call {
     ListPending,
     Mark { transaction: Transaction, is_commit: bool },
     Ack { transaction: Transaction, ack: QueueAck },
+    // These two need feature level 29.
+    Reserve { transaction: Transaction, ack: QueueAck },
+    EndReservation { transaction: Transaction, group: GroupId, is_commit: bool },
 }
 
 #[derive(Debug)]
@@ -58,6 +62,8 @@ oneof! {
         ListPending {} = 2,
         Mark { transaction = 1, is_commit = 2 } = 3,
         Ack { transaction = 1, ack = 2 } = 4,
+        Reserve { transaction = 1, ack = 2 } = 5,
+        EndReservation { transaction = 1, group = 2, is_commit = 3 } = 6,
     }
 }
 oneof! { Reply { Decided(answer) = 1, Listed { statuses = 1 } = 2, Marked {} = 3, Acked { is_taken = 1 } = 4 } }

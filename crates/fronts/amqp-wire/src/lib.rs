@@ -1,7 +1,8 @@
-//! The frames and methods of AMQP 0-9-1, and their encoding in both directions.
+//! The frames and methods of AMQP 0-9-1, those of [AMQP 1.0](amqp10), and their encoding in both directions.
 //!
 //! Never: touches a socket, keeps the state of a connection, or allocates memory because a length field asks for it.
 
+pub mod amqp10;
 mod arguments;
 mod exception;
 mod frame;

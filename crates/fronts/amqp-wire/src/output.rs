@@ -40,12 +40,7 @@ impl Output {
         for part in body.chunks(frame_max.max(FRAME_BYTES_MIN) as usize - OVERHEAD_BYTES) {
             self.begin(FrameKind::Body, channel);
             u32::try_from(part.len()).unwrap_or(frame_max).put(&mut self.buffer);
-            if body.len() <= COPIED_BYTES_MAX {
-                self.buffer.extend_from_slice(part);
-            } else {
-                self.shared.push((self.buffer.len(), body.slice_ref(part)));
-                self.shared_bytes += part.len();
-            }
+            self.add_part(body, part);
             self.buffer.push(END);
         }
     }
@@ -81,9 +76,23 @@ impl Output {
         .filter(|piece| !piece.is_empty())
     }
 
-    fn begin(&mut self, kind: FrameKind, channel: u16) {
+    /// Appends a part of a body.
+    pub(crate) fn add_part(&mut self, body: &Bytes, part: &[u8]) {
+        if body.len() <= COPIED_BYTES_MAX {
+            self.buffer.extend_from_slice(part);
+        } else {
+            self.shared.push((self.buffer.len(), body.slice_ref(part)));
+            self.shared_bytes += part.len();
+        }
+    }
+
+    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
         self.buffer.reserve(std::mem::take(&mut self.expected_bytes));
-        self.buffer.push(kind as u8);
+        &mut self.buffer
+    }
+
+    fn begin(&mut self, kind: FrameKind, channel: u16) {
+        self.buffer().push(kind as u8);
         channel.put(&mut self.buffer);
     }
 

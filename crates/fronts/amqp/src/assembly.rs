@@ -1,25 +1,11 @@
-//! Puts messages together from their frames, which the channels of a connection may interleave.
-//!
-//! Owns: the memory of incomplete messages. It is taken as bytes arrive, so announcing a body costs the node nothing. A
-//! connection has a small amount to itself, and some more while its user's share lasts. Beyond that, a message draws on the
-//! node's budget for large messages, and has a limited time to arrive.
-
-use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+//! Puts the messages of AMQP 0-9-1 together from their frames, which the channels of a connection may interleave.
 
 use highwater_amqp_wire::{Code, ContentHeader, Exception, Frame, FrameKind, Method, MethodId};
 use highwater_routing::message::{BODY_BYTES_MAX, Message};
-use highwater_runtime::admission::BytePermit;
 
 use crate::channel::{Command, Received};
-use crate::limits::{PARTIAL_BYTES_FREE, PARTIAL_BYTES_MAX, UNCOUNTED_BYTES_MAX};
-use crate::link::{Link, take};
-
-/// The least that is taken from the budget at once, so that tiny frames do not need a permit each.
-const CHARGE_BYTES_MIN: usize = 64 << 10;
-/// The same for the bytes without a time limit, which the messages of many channels share.
-const FREE_BYTES_MIN: usize = 512;
+use crate::incomplete::{Account, Incomplete};
+use crate::shared::Shared;
 
 /// The frame that a channel has to send next.
 #[derive(Default)]
@@ -39,44 +25,16 @@ pub(crate) struct Partial {
     body_bytes: usize,
     /// The memory for everything but the body.
     head_bytes: usize,
-    /// The memory that the message has of the connection's own.
-    free_bytes: usize,
-    /// The memory that it has of the node's budget.
-    charged_bytes: usize,
+    account: Account,
 }
 
-/// The accounts of a connection's incomplete messages.
-#[derive(Default)]
-pub(crate) struct Assembler {
-    announced_bytes: usize,
-    free_bytes: usize,
-    /// For each channel whose message draws on the node's budget, how long the node has waited for the client since.
-    waits: BTreeMap<u16, Duration>,
-    /// The messages of one connection share the overdraft, because none can overtake another in the socket.
-    overdraft: Weak<BytePermit>,
-}
-
-impl Assembler {
-    /// Returns the longest time for which the client has kept a large message incomplete.
-    pub(crate) fn longest_wait(&self) -> Option<Duration> {
-        self.waits.values().max().copied()
-    }
-
-    pub(crate) fn add_wait(&mut self, time: Duration) {
-        self.waits.values_mut().for_each(|wait| *wait += time);
-    }
-
+impl Incomplete {
     /// Takes a method of a channel. Returns a command, unless the method begins a message.
-    pub(crate) fn method(
-        &mut self,
-        channel: u16,
-        expected: &mut Expected,
-        method: Method,
-    ) -> Result<Option<Command>, Exception> {
+    pub(crate) fn method(&mut self, expected: &mut Expected, method: Method) -> Result<Option<Command>, Exception> {
         match (std::mem::take(expected), method) {
             (unfinished, method @ (Method::ChannelClose { .. } | Method::ChannelCloseOk)) => {
                 if let Expected::Body(partial) = unfinished {
-                    self.release(channel, &partial);
+                    self.release(partial.account);
                 }
                 Ok(Some(Command::Method(method)))
             }
@@ -94,7 +52,7 @@ impl Assembler {
     /// Takes a header or a part of a body. Returns a command if the message is complete, or is refused.
     pub(crate) async fn content(
         &mut self,
-        link: &Link,
+        shared: &Shared,
         expected: &mut Expected,
         frame: Frame<'_>,
     ) -> Result<Option<Command>, Exception> {
@@ -109,7 +67,10 @@ impl Assembler {
                     return Ok(Some(Command::Fail(of_publish(Code::PreconditionFailed, text))));
                 };
                 received.message.properties = header.properties;
-                self.announce(received, body_bytes)?
+                let head_bytes = received.message.size();
+                let mut account = Account::new(frame.channel, 0);
+                self.announce(&mut account, head_bytes + body_bytes).map_err(|it| it.caused_by(MethodId::PUBLISH))?;
+                Partial { received, body: Vec::new(), body_bytes, head_bytes, account }
             }
             (Expected::Body(mut partial), FrameKind::Body) => {
                 partial.append(frame.payload)?;
@@ -122,67 +83,13 @@ impl Assembler {
             (other, _) => return Err(other.violated()),
         };
         if partial.body.len() == partial.body_bytes {
-            self.release(frame.channel, &partial);
+            partial.received.memory = self.release(partial.account);
             partial.received.message.body = partial.body.into();
             return Ok(Some(Command::Publish(partial.received)));
         }
-        let owed = (partial.head_bytes + partial.body.len()).saturating_sub(partial.free_bytes + partial.charged_bytes);
-        if let Some(bytes) = self.take_free(link, &mut partial.received, owed) {
-            self.free_bytes += bytes;
-            partial.free_bytes += bytes;
-        } else {
-            let bytes = owed.max(CHARGE_BYTES_MIN);
-            partial.received.memory.push(Box::pin(link.blocking(self.charge(link, bytes))).await?);
-            partial.charged_bytes += bytes;
-            self.waits.entry(frame.channel).or_default();
-        }
+        self.cover(shared, &mut partial.account, partial.head_bytes + partial.body.len()).await?;
         *expected = Expected::Body(partial);
         Ok(None)
-    }
-
-    /// Takes at least `owed` bytes that have no time limit, and returns their number.
-    fn take_free(&self, link: &Link, received: &mut Received, owed: usize) -> Option<usize> {
-        if owed == 0 || self.free_bytes + owed <= UNCOUNTED_BYTES_MAX {
-            return Some(owed);
-        }
-        let room = PARTIAL_BYTES_FREE.checked_sub(self.free_bytes).filter(|room| *room >= owed)?;
-        let bytes = owed.max(FREE_BYTES_MIN).min(room);
-        received.memory.push(Arc::new(link.partial_budget.try_acquire(bytes)?));
-        Some(bytes)
-    }
-
-    fn announce(&mut self, received: Box<Received>, body_bytes: usize) -> Result<Partial, Exception> {
-        let head_bytes = received.message.size();
-        self.announced_bytes += head_bytes + body_bytes;
-        if self.announced_bytes > PARTIAL_BYTES_MAX {
-            let text = format!(
-                "incomplete messages exceed {PARTIAL_BYTES_MAX} bytes; publish large messages on fewer channels at once"
-            );
-            return Err(of_publish(Code::ResourceError, text));
-        }
-        Ok(Partial { received, body: Vec::new(), body_bytes, head_bytes, free_bytes: 0, charged_bytes: 0 })
-    }
-
-    async fn charge(&mut self, link: &Link, bytes: usize) -> Result<Arc<BytePermit>, Exception> {
-        let overdraft = async {
-            let permit = match self.overdraft.upgrade().filter(|_| !self.waits.is_empty()) {
-                Some(permit) => permit,
-                None => Arc::new(take(&link.overdraft, 1).await?),
-            };
-            self.overdraft = Arc::downgrade(&permit);
-            Ok(permit)
-        };
-        tokio::select! {
-            biased;
-            permit = take(&link.large_budget, bytes) => permit.map(Arc::new),
-            permit = overdraft => permit,
-        }
-    }
-
-    fn release(&mut self, channel: u16, partial: &Partial) {
-        self.announced_bytes -= partial.head_bytes + partial.body_bytes;
-        self.free_bytes -= partial.free_bytes;
-        self.waits.remove(&channel);
     }
 }
 

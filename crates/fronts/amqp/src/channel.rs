@@ -18,12 +18,12 @@ use highwater_runtime::admission::BytePermit;
 use highwater_service::messaging::{Channel, Connection};
 use tokio::sync::mpsc;
 
-use self::events::next_event;
+pub(crate) use self::events::next_event;
 use crate::backlog::Place;
-use crate::link::Link;
+use crate::shared::Shared;
 
 /// The most commands that are carried out before other tasks get a turn.
-const COMMANDS_PER_TURN: usize = 256;
+pub(crate) const COMMANDS_PER_TURN: usize = 256;
 
 /// Something that a client asks of a channel.
 pub(crate) enum Command {
@@ -80,7 +80,7 @@ impl Inbox {
 }
 
 struct Task {
-    link: Arc<Link>,
+    shared: Arc<Shared>,
     connection: Connection,
     number: u16,
     channel: Channel,
@@ -94,14 +94,14 @@ struct Task {
 
 /// Serves a channel until its commands end.
 pub(crate) async fn serve(
-    link: Arc<Link>,
+    shared: Arc<Shared>,
     connection: Connection,
     channel: Channel,
     number: u16,
     queue: mpsc::Receiver<Queued>,
 ) {
     let task = Task {
-        link: Arc::clone(&link),
+        shared: Arc::clone(&shared),
         channel,
         connection,
         number,
@@ -112,17 +112,17 @@ pub(crate) async fn serve(
     };
     // Without an answer, the client would wait for ever on a connection that looks healthy.
     if AssertUnwindSafe(task.run()).catch_unwind().await.is_err() {
-        link.fail(Exception::new(Code::InternalError, format!("channel {number} failed; see the log of the node")));
+        shared.fail(Exception::new(Code::InternalError, format!("channel {number} failed; see the log of the node")));
     }
 }
 
 impl Task {
     async fn run(mut self) {
         let result = self.work().await;
-        let Self { link, number, channel, mut inbox, mut is_closing, .. } = self;
+        let Self { shared, number, channel, mut inbox, mut is_closing, .. } = self;
         let exception = match result {
             Err(exception) if !exception.code.spares_connection() => {
-                link.fail(exception);
+                shared.fail(exception);
                 drop(inbox);
                 return Box::pin(channel.close()).await;
             }
@@ -133,7 +133,7 @@ impl Task {
             Box::pin(channel.close()).await;
             if let Some(exception) = exception {
                 tracing::debug!(number, reason = ?exception.to_string(), "closed an AMQP channel");
-                link.outbox.send(number, &exception.close_channel());
+                shared.outbox.send(number, &exception.close_channel());
             }
         };
         let discarded = async {
@@ -143,7 +143,7 @@ impl Task {
         };
         tokio::join!(closed, discarded);
         if is_closing {
-            link.outbox.send(number, &Method::ChannelCloseOk);
+            shared.outbox.send(number, &Method::ChannelCloseOk);
         }
     }
 
@@ -154,7 +154,7 @@ impl Task {
                     Some(first) => self.take_turn(first).await?,
                     None => break,
                 },
-                event = next_event(&mut self.channel, &self.link.outbox) => self.send_events(Some(event))?,
+                event = next_event(&mut self.channel, &self.shared.outbox) => self.send_events(Some(event))?,
             }
         }
         Ok(())
@@ -183,16 +183,16 @@ impl Task {
     }
 
     async fn room(&mut self) -> Result<(), Exception> {
-        keeping_up(&mut self.channel, self.link.room()).await
+        keeping_up(&mut self.channel, self.shared.room()).await
     }
 
     async fn charge_request(&mut self) -> Result<(), Exception> {
-        Ok(keeping_up(&mut self.channel, self.link.charge_request()).await?)
+        Ok(keeping_up(&mut self.channel, self.shared.charge_request()).await?)
     }
 }
 
 /// Waits for something that depends on the client. Meanwhile, messages that are stored return their permits.
-async fn keeping_up<T>(channel: &mut Channel, wait: impl Future<Output = T>) -> T {
+pub(crate) async fn keeping_up<T>(channel: &mut Channel, wait: impl Future<Output = T>) -> T {
     tokio::select! {
     biased;
     done = wait => done,

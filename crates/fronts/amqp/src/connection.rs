@@ -8,31 +8,35 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp_wire::{Code, Exception, Method};
+use futures_util::future::BoxFuture;
+use highwater_amqp_wire::amqp10::Performative;
+use highwater_amqp_wire::{Code, Exception, Frame, FrameKind, Method, Output};
 use highwater_net::WriteHalf;
 use highwater_runtime::Seldom;
 use highwater_runtime::admission::AdmissionError;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::Connection;
+use highwater_service::messaging::Blocking;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::amqp10;
 use crate::dispatch::Dispatcher;
 use crate::front::Amqp;
-use crate::handshake::{Handshake, Opened, agree_on_protocol};
+use crate::handshake::{Handshake, Opened, Version, agree_on_protocol};
 use crate::input::Input;
-use crate::limits::HANDSHAKE_TIMEOUT;
-use crate::link::Link;
+use crate::limits::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT};
 use crate::outbox::Outbox;
+use crate::shared::Shared;
 
 /// How long the node waits for a client to take notice that it closes the connection.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why a connection ends.
 pub(crate) enum End {
-    /// The client has sent `connection.close`.
+    /// The client has asked to close the connection.
     Requested,
     /// The node closes the connection, and tells the client why.
     Failed(Exception),
@@ -68,6 +72,7 @@ fn shutdown() -> Exception {
 
 /// Both directions of a connection.
 struct Socket {
+    version: Version,
     input: Input,
     outbox: Arc<Outbox>,
     writer: JoinSet<WriteHalf>,
@@ -76,40 +81,43 @@ struct Socket {
 /// Serves a connection until one side ends it.
 pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
     let Connection { mut stream, peer, local: local_address, guest, closing, .. } = connection;
-    if let Err(end) = opening(&closing, agree_on_protocol(&mut stream)).await {
-        return front.log(peer, &end);
-    }
+    let version = match opening(&closing, agree_on_protocol(&mut stream)).await {
+        Ok(version) => version,
+        Err(end) => return front.log(peer, &end),
+    };
     let (is_encrypted, has_certificate) = (stream.is_encrypted(), stream.has_certificate());
     let (receiving, sending) = stream.into_split();
-    let mut socket = Socket { input: Input::new(receiving), outbox: Arc::default(), writer: JoinSet::new() };
+    let mut socket = Socket { version, input: Input::new(receiving), outbox: Arc::default(), writer: JoinSet::new() };
     socket.writer.spawn(Arc::clone(&socket.outbox).write_to(sending));
 
     let (input, outbox) = (&mut socket.input, &socket.outbox);
     let handshake =
         Handshake { input, outbox, guest: &guest, address: peer, local_address, is_encrypted, has_certificate };
     // On the heap, so that an open connection does not keep the memory of its handshake.
-    let Opened { terms, session, connection } = match opening(&closing, Box::pin(handshake.run())).await {
+    let handshake: BoxFuture<'_, _> = match version {
+        Version::Amqp091 => Box::pin(handshake.run()),
+        Version::Amqp10 { has_sasl } => Box::pin(handshake.run_amqp10(has_sasl)),
+    };
+    let Opened { terms, session, connection } = match opening(&closing, handshake).await {
         Ok(opened) => opened,
         Err(end) => {
             front.log(peer, &end);
             return socket.close(&end, CLOSE_TIMEOUT).await;
         }
     };
-    // The node may have stopped reading from a blocked client. Then only a failed write shows that it has left.
-    let (mut heart, is_agreed, blocking) = (JoinSet::new(), terms.heartbeat.is_some(), connection.blocking());
-    let is_wanted = move || is_agreed || blocking.reason().is_some();
-    heart.spawn(Arc::clone(outbox).beat(terms.heartbeat.unwrap_or(BLOCKED_HEARTBEAT), is_wanted));
+    let _heart = socket.start_heartbeats(terms.own_heartbeat, connection.blocking());
 
     let (failures, mut failure) = mpsc::channel(1);
     let (ended, stopping) = (Seldom::new(connection.ended()), Seldom::new(closing.requested()));
-    let link = Link::new(Arc::clone(&front), terms, session, Arc::clone(outbox), connection.blocking(), failures);
-    let mut dispatcher = Dispatcher::new(Arc::new(link), connection, guest);
+    let shared =
+        Shared::new(Arc::clone(&front), terms, session, Arc::clone(&socket.outbox), connection.blocking(), failures);
+    let mut dispatcher = Dispatcher::new(Arc::new(shared), connection, guest);
     let end = tokio::select! {
         biased;
         () = stopping => End::Failed(shutdown()),
         refusal = ended => End::Failed(refusal.into()),
         Some(exception) = failure.recv() => End::Failed(exception),
-        Err(end) = dispatcher.run(&mut socket.input) => end,
+        Err(end) = dispatcher.run(&mut socket.input, version) => end,
     };
     front.log(peer, &end);
     socket.outbox.end();
@@ -136,26 +144,53 @@ async fn opening<T>(closing: &Shutdown, step: impl Future<Output = Result<T, End
 }
 
 impl Socket {
+    /// Returns their task, which ends when it is dropped.
+    fn start_heartbeats(&self, agreed: Option<Duration>, blocking: Blocking) -> JoinSet<()> {
+        // The node may have stopped reading from a blocked client. Then only a failed write shows that it has left.
+        let is_wanted = move || agreed.is_some() || blocking.reason().is_some();
+        let heartbeat = match self.version {
+            Version::Amqp091 => Output::heartbeat,
+            Version::Amqp10 { .. } => Output::empty_frame,
+        };
+        let mut task = JoinSet::new();
+        task.spawn(Arc::clone(&self.outbox).beat(agreed.unwrap_or(BLOCKED_HEARTBEAT), heartbeat, is_wanted));
+        task
+    }
+
     /// Sends the remaining frames and the last one, as far as the client takes them within `patience`.
     async fn close(mut self, end: &End, patience: Duration) {
-        let last = match end {
-            End::Requested => Some(Method::ConnectionCloseOk),
-            End::Failed(exception) => Some(exception.close_connection()),
-            End::Unannounced(_) | End::Broken(_) => None,
+        self.outbox.seal(|frames| match (self.version, end) {
+            (_, End::Unannounced(_) | End::Broken(_)) => {}
+            (Version::Amqp091, End::Requested) => frames.method(0, &Method::ConnectionCloseOk),
+            (Version::Amqp091, End::Failed(exception)) => frames.method(0, &exception.close_connection()),
+            (Version::Amqp10 { .. }, End::Requested) => frames.performative(0, &Performative::Close(None)),
+            (Version::Amqp10 { .. }, End::Failed(exception)) => frames.performative(0, &amqp10::close_with(exception)),
+        });
+        let take_close = match self.version {
+            Version::Amqp091 => take_close,
+            Version::Amqp10 { .. } => amqp10::take_close,
         };
-        self.outbox.seal(last.as_ref());
         let closing = async {
             if matches!(end, End::Failed(_)) {
-                self.input.until_closed().await;
+                self.input.until_closed(take_close).await;
             }
             if let Some(Ok(mut stream)) = self.writer.join_next().await {
                 // Some clients report an error if the socket is closed before they have handled the answer.
                 if matches!(end, End::Requested) {
-                    let _in_time = timeout(CLOSE_TIMEOUT, self.input.until_closed()).await;
+                    let _in_time = timeout(CLOSE_TIMEOUT, self.input.until_closed(take_close)).await;
                 }
                 let _closed = stream.shutdown().await;
             }
         };
         let _in_time = timeout(patience, closing).await;
     }
+}
+
+/// Takes a frame of AMQP 0-9-1, and returns whether it closes the connection.
+fn take_close(rest: &mut &[u8]) -> Result<Option<bool>, Exception> {
+    Ok(Frame::take(rest, FRAME_BYTES_MAX)?.map(|frame| {
+        let is_close =
+            || matches!(Method::decode(frame.payload), Ok(Method::ConnectionCloseOk | Method::ConnectionClose { .. }));
+        frame.kind == FrameKind::Method && frame.channel == 0 && is_close()
+    }))
 }

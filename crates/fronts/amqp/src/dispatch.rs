@@ -11,29 +11,34 @@ use std::sync::Arc;
 use highwater_amqp_wire::{Code, Exception, Frame, FrameKind, Method};
 use highwater_routing::limit::Limit;
 use highwater_runtime::clock::Clock;
-use highwater_service::messaging::Connection;
+use highwater_service::messaging::{Channel, Connection};
 use highwater_service::{Budget, Guest};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::assembly::{Assembler, Expected};
+use crate::amqp10::Sessions;
+use crate::assembly::Expected;
 use crate::backlog::Backlog;
 use crate::channel::{self, Command, Queued};
 use crate::connection::End;
+use crate::handshake::Version;
+use crate::incomplete::Incomplete;
 use crate::input::Input;
 use crate::limits::BACKLOG_BYTES_MAX;
-use crate::link::{Link, abandoned};
 use crate::login;
+use crate::shared::{Shared, abandoned};
 
 pub(crate) struct Dispatcher {
-    link: Arc<Link>,
-    connection: Connection,
-    guest: Guest,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) connection: Connection,
+    pub(crate) guest: Guest,
     channels: BTreeMap<u16, OpenChannel>,
-    assembler: Assembler,
-    backlog: Backlog,
-    tasks: JoinSet<()>,
+    /// In place of the channels, for AMQP 1.0.
+    pub(crate) sessions: Sessions,
+    pub(crate) incomplete: Incomplete,
+    pub(crate) backlog: Backlog,
+    pub(crate) tasks: JoinSet<()>,
 }
 
 struct OpenChannel {
@@ -42,38 +47,56 @@ struct OpenChannel {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(link: Arc<Link>, connection: Connection, guest: Guest) -> Self {
-        let (assembler, backlog) = (Assembler::default(), Backlog::new(&link.session));
-        Self { link, connection, guest, channels: BTreeMap::new(), assembler, backlog, tasks: JoinSet::new() }
+    pub(crate) fn new(shared: Arc<Shared>, connection: Connection, guest: Guest) -> Self {
+        Self {
+            backlog: Backlog::new(&shared.session),
+            shared,
+            connection,
+            guest,
+            channels: BTreeMap::new(),
+            sessions: Sessions::default(),
+            incomplete: Incomplete::default(),
+            tasks: JoinSet::new(),
+        }
     }
 
     /// Handles frames until the connection ends.
-    pub(crate) async fn run(&mut self, input: &mut Input) -> Result<Infallible, End> {
+    pub(crate) async fn run(&mut self, input: &mut Input, version: Version) -> Result<Infallible, End> {
         let clock = Clock::system();
         loop {
-            while let Some(frame) = input.next(self.link.terms.frame_max)? {
-                self.frame(frame).await?;
+            match version {
+                Version::Amqp091 => self.take_frames(input).await?,
+                Version::Amqp10 { .. } => self.take_performatives(input).await?,
             }
-            let Some(waited) = self.assembler.longest_wait() else {
+            let Some(waited) = self.incomplete.longest_wait() else {
                 self.hear(input).await?;
                 continue;
             };
-            let (limit, began) = (self.link.front.client_timeout, clock.instant());
+            let (limit, began) = (self.shared.front.client_timeout, clock.instant());
             timeout(limit.saturating_sub(waited), self.hear(input)).await.map_err(|_| {
                 let text = format!("the body of a message did not arrive within {limit:?} (limits.message_timeout)");
                 Exception::new(Code::ResourceError, text)
             })??;
-            self.assembler.add_wait(clock.instant() - began);
+            self.incomplete.add_wait(clock.instant() - began);
         }
+    }
+
+    async fn take_frames(&mut self, input: &mut Input) -> Result<(), End> {
+        let frame_max = self.shared.terms.frame_max;
+        while let Some(frame) = input.next(|rest| Frame::take(rest, frame_max))? {
+            self.frame(frame).await?;
+        }
+        Ok(())
     }
 
     /// Lets the channels finish the commands that they have, and ends the connection in the service.
     pub(crate) async fn finish(mut self) {
         self.channels.clear();
+        self.sessions = Sessions::default();
         tokio::select! {
             biased;
             () = async { while self.tasks.join_next().await.is_some() {} } => {}
-            () = self.link.until_abandoned() => self.finish_abandoned().await,
+            () = self.shared.until_abandoned() => self.finish_abandoned().await,
         }
         self.connection.close().await;
     }
@@ -83,13 +106,13 @@ impl Dispatcher {
     async fn finish_abandoned(&mut self) {
         // The client may need the names of its exclusive queues again.
         self.connection.clone().close().await;
-        let place = self.link.session.budget(Budget::AbandonedConnections).try_acquire(1);
+        let place = self.shared.session.budget(Budget::AbandonedConnections).try_acquire(1);
         if place.is_none() {
             tracing::warn!(
                 "dropped the unconfirmed messages of a blocked AMQP client that has left, because too many such \
                  connections wait for room; free disk space, and use confirms"
             );
-            self.link.fail(abandoned());
+            self.shared.fail(abandoned());
             self.tasks.abort_all();
         }
         while self.tasks.join_next().await.is_some() {}
@@ -97,7 +120,7 @@ impl Dispatcher {
 
     /// Waits for bytes, until the client has missed two heartbeats.
     async fn hear(&self, input: &mut Input) -> io::Result<()> {
-        let Some(interval) = self.link.terms.heartbeat else { return input.fill().await };
+        let Some(interval) = self.shared.terms.heartbeat else { return input.fill().await };
         timeout(interval * 5 / 2, input.fill()).await.map_err(|_| {
             io::Error::new(io::ErrorKind::TimedOut, format!("missed heartbeats from client, timeout: {interval:?}"))
         })?
@@ -115,7 +138,7 @@ impl Dispatcher {
                 (Method::ChannelOpen, _) => {
                     return self.open(number).await.map_err(|error| error.caused_by(Method::ChannelOpen.id()).into());
                 }
-                (method, Some(channel)) => self.assembler.method(number, &mut channel.expected, method)?,
+                (method, Some(channel)) => self.incomplete.method(&mut channel.expected, method)?,
                 // Both sides have closed the channel at the same time.
                 (Method::ChannelCloseOk, None) => None,
                 (method, None) => {
@@ -126,7 +149,7 @@ impl Dispatcher {
             },
             (FrameKind::Header | FrameKind::Body, number) => {
                 let channel = self.channels.get_mut(&number).ok_or_else(|| Expected::Method.violated())?;
-                self.assembler.content(&self.link, &mut channel.expected, frame).await?
+                self.incomplete.content(&self.shared, &mut channel.expected, frame).await?
             }
         };
         if let Some(command) = command {
@@ -137,7 +160,8 @@ impl Dispatcher {
 
     async fn hand_over(&mut self, number: u16, command: Command) -> Result<(), Exception> {
         let is_last = matches!(command, Command::Method(Method::ChannelClose { .. } | Method::ChannelCloseOk));
-        let place = self.backlog.place(&command).await?;
+        let covered = if let Command::Publish(received) = &command { received.memory.as_slice() } else { &[] };
+        let place = self.backlog.place(command.size(), covered).await?;
         if let Some(channel) = self.channels.get(&number) {
             // The backlog is full before the queue is, and a channel that has ended needs no commands.
             let _is_running = channel.commands.try_send(Queued { command, _place: place });
@@ -152,8 +176,17 @@ impl Dispatcher {
         if self.channels.contains_key(&number) {
             return Err(Exception::new(Code::ChannelError, "second 'channel.open' seen"));
         }
-        let limit = usize::from(self.link.terms.channel_max);
-        if self.channels.len() >= limit {
+        let opened = self.open_channel(number, self.channels.len()).await?;
+        let (commands, inbox) = mpsc::channel(BACKLOG_BYTES_MAX);
+        self.tasks.spawn(channel::serve(Arc::clone(&self.shared), self.connection.clone(), opened, number, inbox));
+        self.channels.insert(number, OpenChannel { commands, expected: Expected::Method });
+        self.hand_over(number, Command::Method(Method::ChannelOpen)).await
+    }
+
+    /// Opens a channel in the service, if the limits allow one beside so many others.
+    pub(crate) async fn open_channel(&mut self, number: u16, others: usize) -> Result<Channel, Exception> {
+        let limit = usize::from(self.shared.terms.channel_max);
+        if others >= limit {
             let text = format!("number of channels opened ({limit}) has reached the negotiated channel_max ({limit})");
             return Err(Exception::new(Code::NotAllowed, text));
         }
@@ -164,10 +197,7 @@ impl Dispatcher {
         }
         let opened = self.connection.open_channel(number)?;
         self.connection.check_limit(Limit::Channels).await?;
-        let (commands, inbox) = mpsc::channel(BACKLOG_BYTES_MAX);
-        self.tasks.spawn(channel::serve(Arc::clone(&self.link), self.connection.clone(), opened, number, inbox));
-        self.channels.insert(number, OpenChannel { commands, expected: Expected::Method });
-        self.hand_over(number, Command::Method(Method::ChannelOpen)).await
+        Ok(opened)
     }
 
     async fn connection_method(&self, method: Method) -> Result<(), End> {
@@ -180,10 +210,10 @@ impl Dispatcher {
     }
 
     async fn update_secret(&self, secret: &[u8]) -> Result<(), Exception> {
-        login::renew(&self.guest, &self.link.session, secret).await?;
-        self.link.charge_request().await?;
-        self.link.room().await?;
-        self.link.outbox.send(0, &Method::ConnectionUpdateSecretOk);
+        login::renew(&self.guest, &self.shared.session, secret).await?;
+        self.shared.charge_request().await?;
+        self.shared.room().await?;
+        self.shared.outbox.send(0, &Method::ConnectionUpdateSecretOk);
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use highwater_amqp_wire::amqp10::{PLAIN_HEADER, SASL_HEADER};
 use highwater_amqp_wire::{Code, Exception, FRAME_BYTES_MIN, Frame, FrameKind, Method, PROTOCOL_HEADER};
 use highwater_net::Stream;
 use highwater_routing::extensions::RABBITMQ_VERSION;
@@ -29,7 +30,7 @@ const BLOCKED: &str = "connection.blocked";
 const CANCEL_NOTIFY: &str = "consumer_cancel_notify";
 const FAILURE_CLOSE: &str = "authentication_failure_close";
 /// The most bytes of the properties of a client. RabbitMQ takes no larger frame before the limits are agreed on.
-const PROPERTIES_BYTES_MAX: usize = 8 << 10;
+pub(crate) const PROPERTIES_BYTES_MAX: usize = 8 << 10;
 const CAPABILITIES: [&str; 9] = [
     FAILURE_CLOSE,
     "basic.nack",
@@ -42,17 +43,28 @@ const CAPABILITIES: [&str; 9] = [
     "publisher_confirms",
 ];
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Version {
+    Amqp091,
+    Amqp10 { has_sasl: bool },
+}
+
 /// What the client and the node have agreed on.
 pub(crate) struct Terms {
     pub(crate) channel_max: u16,
     pub(crate) frame_max: u32,
+    /// The interval in which the client sends something.
     pub(crate) heartbeat: Option<Duration>,
+    /// The interval in which it expects something.
+    pub(crate) own_heartbeat: Option<Duration>,
     /// True if the client understands `connection.blocked`.
     pub(crate) hears_blocked: bool,
     /// True if the client understands a `basic.cancel` from the server.
     pub(crate) hears_cancel: bool,
     /// The name that the client gives its connection, which selects quotas like the client id of other protocols.
     pub(crate) name: String,
+    /// The container id of a client of AMQP 1.0.
+    pub(crate) container: String,
 }
 
 /// An open connection.
@@ -74,20 +86,24 @@ pub(crate) struct Handshake<'a> {
 }
 
 /// Reads the first bytes of a connection. A client of another protocol is told which one this port speaks.
-pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<(), End> {
+pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<Version, End> {
     let mut header = [0; 8];
     stream.read_exact(&mut header).await?;
     if [PROTOCOL_HEADER, OLDER_HEADER].contains(&&header) {
-        return Ok(());
+        return Ok(Version::Amqp091);
     }
-    stream.write_all(PROTOCOL_HEADER).await?;
+    if [SASL_HEADER, PLAIN_HEADER].contains(&&header) {
+        return Ok(Version::Amqp10 { has_sasl: header == *SASL_HEADER });
+    }
+    let is_like_1_0 = header.starts_with(b"AMQP") && header.ends_with(&[1, 0, 0]);
+    stream.write_all(if is_like_1_0 { SASL_HEADER } else { PROTOCOL_HEADER }).await?;
     stream.shutdown().await?;
     // Unread bytes would reset the connection.
     let _drained = timeout(CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
     Err(match header.starts_with(b"AMQP") {
         true => Exception::new(
             Code::NotImplemented,
-            "the client needs another version of AMQP, such as 1.0; use a client for 0-9-1",
+            "the client needs another version of AMQP, or begins TLS after the header; use a client for 0-9-1 or 1.0",
         )
         .into(),
         false => io::Error::other("the client does not speak AMQP").into(),
@@ -115,13 +131,16 @@ impl Handshake<'_> {
         let Method::ConnectionTuneOk { channel_max, frame_max, heartbeat } = self.next().await? else {
             return Err(expected("connection.tune_ok"));
         };
+        let heartbeat = (heartbeat > 0).then(|| Duration::from_secs(heartbeat.into()));
         let terms = Terms {
             channel_max: negotiate("channel_max", channel_max, 1, CHANNELS_MAX)?,
             frame_max: negotiate("frame_max", frame_max, FRAME_BYTES_MIN, FRAME_BYTES_MAX)?,
-            heartbeat: (heartbeat > 0).then(|| Duration::from_secs(heartbeat.into())),
+            heartbeat,
+            own_heartbeat: heartbeat,
             hears_blocked,
             hears_cancel,
             name: name.clone(),
+            container: String::new(),
         };
 
         let open = self.next().await?;
@@ -130,7 +149,8 @@ impl Handshake<'_> {
         let host = client.map_err(Refusal::from).and_then(|client| client.virtual_host(vhost));
         let host = host.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
         let Self { address, local_address, is_encrypted, .. } = self;
-        let connection = host.connect(Peer { address, local_address, claimed_user, name, product, is_encrypted });
+        let connection =
+            host.connect(Peer { address, local_address, claimed_user, name, product, is_encrypted, container: None });
         let admitted = connection.check_limit(Limit::Connections).await;
         admitted.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
         self.outbox.send(0, &Method::ConnectionOpenOk);
@@ -139,7 +159,7 @@ impl Handshake<'_> {
 
     async fn next(&mut self) -> Result<Method, End> {
         loop {
-            match self.input.next(HANDSHAKE_FRAME_BYTES_MAX)? {
+            match self.input.next(|rest| Frame::take(rest, HANDSHAKE_FRAME_BYTES_MAX))? {
                 None => self.input.fill().await?,
                 Some(Frame { kind: FrameKind::Heartbeat, .. }) => {}
                 Some(Frame { kind: FrameKind::Method, channel: 0, payload }) => {

@@ -2,11 +2,9 @@
 
 use std::io;
 
-use highwater_amqp_wire::{Exception, Frame, FrameKind, Method};
+use highwater_amqp_wire::Exception;
 use highwater_net::ReadHalf;
 use tokio::io::AsyncReadExt;
-
-use crate::limits::FRAME_BYTES_MAX;
 
 const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 128 << 10;
@@ -25,10 +23,13 @@ impl Input {
         Self { stream, buffer: Vec::new(), taken: 0, room: READ_BYTES_MIN }
     }
 
-    /// Returns the next frame that has arrived completely.
-    pub(crate) fn next(&mut self, frame_max: u32) -> Result<Option<Frame<'_>>, Exception> {
+    /// Returns the next frame that has arrived completely, as `take` reads it.
+    pub(crate) fn next<'a, T>(
+        &'a mut self,
+        take: impl FnOnce(&mut &'a [u8]) -> Result<Option<T>, Exception>,
+    ) -> Result<Option<T>, Exception> {
         let mut rest = self.buffer.get(self.taken..).unwrap_or_default();
-        let frame = Frame::take(&mut rest, frame_max)?;
+        let frame = take(&mut rest)?;
         self.taken = self.buffer.len() - rest.len();
         Ok(frame)
     }
@@ -48,16 +49,12 @@ impl Input {
 
     /// Discards frames until the client agrees to close, or disconnects. A socket that is closed with unread bytes is
     /// reset, and then the client may never see the reason.
-    pub(crate) async fn until_closed(&mut self) {
+    /// `take_close` takes a frame, and returns whether that is the agreement.
+    pub(crate) async fn until_closed(&mut self, take_close: fn(&mut &[u8]) -> Result<Option<bool>, Exception>) {
         loop {
-            match self.next(FRAME_BYTES_MAX) {
-                Ok(Some(Frame { kind: FrameKind::Method, channel: 0, payload })) => {
-                    if let Ok(Method::ConnectionCloseOk | Method::ConnectionClose { .. }) = Method::decode(payload) {
-                        return;
-                    }
-                    continue;
-                }
-                Ok(Some(_)) => continue,
+            match self.next(take_close) {
+                Ok(Some(true)) => return,
+                Ok(Some(false)) => continue,
                 Ok(None) => {}
                 // The answer will probably be at the start of a later read.
                 Err(_) => self.taken = self.buffer.len(),

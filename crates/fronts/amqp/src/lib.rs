@@ -1,4 +1,4 @@
-//! The front for AMQP 0-9-1, the protocol of RabbitMQ's clients.
+//! The front for AMQP 0-9-1 and 1.0, which share a port. The first bytes of a connection tell them apart.
 //!
 //! Owns: the handshake, heartbeats, the order of frames, and the limits on what a connection holds in memory.
 //!
@@ -11,8 +11,10 @@
 //!                                     service
 //! ```
 //!
-//! Reading, writing and each channel have a task of their own, so a slow call delays only its channel.
+//! Reading, writing and each channel have a task of their own, so a slow call delays only its channel. In AMQP 1.0, a
+//! session takes the place of a channel.
 
+mod amqp10;
 mod assembly;
 mod backlog;
 mod channel;
@@ -20,10 +22,11 @@ mod connection;
 mod dispatch;
 mod front;
 mod handshake;
+mod incomplete;
 mod input;
 mod limits;
-mod link;
 mod login;
 mod outbox;
+mod shared;
 
 pub use front::front;

@@ -1,4 +1,4 @@
-//! The limits of a connection. `docs/protocols/rabbitmq.md` states them for users.
+//! The limits of a connection. The pages in `docs/protocols` state them for users.
 
 use std::time::Duration;
 
@@ -34,3 +34,14 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 256 << 10;
 /// A publisher is told that it is blocked once it has waited this long. Shorter waits are normal under load, and some
 /// clients fail their calls while they are blocked.
 pub(crate) const BLOCKED_AFTER: Duration = Duration::from_secs(1);
+
+/// The links of a session of AMQP 1.0.
+pub(crate) const LINKS_MAX: u32 = 4_096;
+/// Its open transactions.
+pub(crate) const TRANSACTIONS_MAX: usize = 16;
+/// The bytes of the name of a link, of an address, and of a container id.
+pub(crate) const LINK_NAME_BYTES_MAX: usize = 1_024;
+/// The size of an encoded message of AMQP 1.0.
+pub(crate) const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX;
+/// The shortest idle timeout that a client may have, because each heartbeat costs the node a write.
+pub(crate) const IDLE_TIMEOUT_MS_MIN: u32 = 100;

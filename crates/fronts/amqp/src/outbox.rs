@@ -105,32 +105,37 @@ impl Outbox {
 
     /// Stops deliveries.
     pub(crate) fn end(&self) {
-        self.enter(Phase::Ending, None);
+        self.enter(Phase::Ending, |_| ());
     }
 
     /// Adds the last frame.
-    pub(crate) fn seal(&self, last: Option<&Method>) {
+    pub(crate) fn seal(&self, last: impl FnOnce(&mut Output)) {
         self.enter(Phase::Sealed, last);
     }
 
-    fn enter(&self, phase: Phase, last: Option<&Method>) {
+    fn enter(&self, phase: Phase, last: impl FnOnce(&mut Output)) {
         let mut state = self.state();
         if state.phase < phase {
             state.phase = phase;
-            last.into_iter().for_each(|last| state.frames.method(0, last));
+            last(&mut state.frames);
         }
         self.filled.notify_one();
         self.emptied.notify_waiters();
     }
 
     /// Sends two heartbeats in each interval, whenever they are wanted. Never ends.
-    pub(crate) async fn beat(self: Arc<Self>, interval: Duration, is_wanted: impl Fn() -> bool) {
+    pub(crate) async fn beat(
+        self: Arc<Self>,
+        interval: Duration,
+        heartbeat: fn(&mut Output),
+        is_wanted: impl Fn() -> bool,
+    ) {
         loop {
             sleep(interval / 2).await;
             let is_wanted = is_wanted();
             self.add(|frames| {
                 if is_wanted && frames.is_empty() {
-                    frames.heartbeat();
+                    heartbeat(frames);
                 }
             });
         }
@@ -150,7 +155,7 @@ impl Outbox {
                 self.emptied.notify_waiters();
             }
             if self.write(&mut stream, &frames).await.is_err() || phase == Phase::Sealed {
-                self.seal(None);
+                self.seal(|_| ());
                 return stream;
             }
         }

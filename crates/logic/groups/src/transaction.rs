@@ -1,11 +1,11 @@
-//! Transactions: records in several partitions, offsets of consumer groups and the ack of a queue message, which all
+//! Transactions: records in several partitions, offsets of consumer groups and the acks of queue messages, which all
 //! count or all do not.
 //!
 //! Owns: the [`Status`] that a coordinator keeps for each transactional id, and (in `decide`) how commands change it.
 //!
 //! ```text
 //!   Empty ──join──► Open ──end, timeout, new instance──► Ending ──all markers are written──► Ended ──join──► Open
-//!                     └──end with an ack──► Acking ──the queue's answer──┘
+//!                     └──end with acks──► Acking ──the queues' answers──┘
 //! ```
 //!
 //! Invariants:
@@ -57,7 +57,7 @@ pub struct Transaction {
     pub number: u64,
 }
 
-/// The ack on which a transaction depends: it commits exactly if the queue takes this ack.
+/// The acks in one queue on which a transaction depends: it commits only if the queue takes them all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueAck {
     /// The partition of the message.
@@ -67,6 +67,14 @@ pub struct QueueAck {
     pub worker: WorkerId,
     /// The token of the lease.
     pub token: AckToken,
+    /// Those of further leases. Needs feature level 29.
+    pub further: Vec<AckToken>,
+}
+
+impl QueueAck {
+    pub fn tokens(&self) -> Vec<AckToken> {
+        std::iter::once(self.token).chain(self.further.iter().copied()).collect()
+    }
 }
 
 /// How far the newest transaction of an id is.
@@ -76,7 +84,7 @@ pub enum Phase {
     Empty,
     /// It takes records and offsets.
     Open,
-    /// The queue is being asked.
+    /// The queues are being asked. This one is the last, and decides.
     Acking(QueueAck),
     /// It is decided, and its markers are being written.
     Ending {
@@ -109,17 +117,20 @@ pub struct Status {
     pub began_at: Timestamp,
     /// The user against whose share the id counts.
     pub creator: Option<UserName>,
+    /// The acks in other queues than the deciding one, from the request to commit until these queues know the outcome.
+    pub reserved: Vec<QueueAck>,
 }
 
 message! { Producer { id = 1, epoch = 2 } }
 message! { Transaction { id = 1, producer = 2, number = 3 } }
-message! { QueueAck { at = 1, group = 2, worker = 3, token = 4 } }
+message! { QueueAck { at = 1, group = 2, worker = 3, token = 4, further = 5 } }
 oneof! {
     Phase { Empty {} = 1, Open {} = 2, Acking(ack) = 3, Ending { is_commit = 1 } = 4, Ended { is_commit = 1 } = 5 }
 }
 message! {
     Status {
         producer = 1, previous = 2, timeout_ms = 3, transaction = 4, phase = 5, participants = 6, began_at = 7, creator = 8,
+        reserved = 9,
     }
 }
 

@@ -316,6 +316,24 @@ fn replacements_have_the_bytes_of_feature_level_28() {
 }
 
 #[test]
+fn reservations_and_annotations_have_the_bytes_of_feature_level_29() {
+    let transaction = crate::shares::transaction;
+    let records = vec![
+        of("g", Change::Configured { config: Box::new(config()), start: at(0) }),
+        of("g", Change::Reserved { transaction: transaction(), ranges: vec![OffsetRange::new(at(1), at(3))] }),
+        of("g", Change::Unreserved { transaction: transaction(), ranges: vec![OffsetRange::new(at(1), at(3))] }),
+        of("g", Change::Reserved { transaction: transaction(), ranges: vec![OffsetRange::new(at(2), at(4))] }),
+        of("g", Change::Annotated { offset: at(5), annotations: "table".into(), at: Timestamp::from_ms(1_000) }),
+    ];
+    let fixture = ("queue_reserved", include_str!("fixtures/v1/queue_reserved.hex"));
+    check_bytes(fixture, records.clone(), &record::encode(&records), record::decode);
+    let mut image = QueuesImage::default();
+    records.iter().for_each(|record| image.replay(record));
+    let fixture = ("queue_reserved_image", include_str!("fixtures/v1/queue_reserved_image.hex"));
+    check_bytes(fixture, image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
 fn optional_fields_have_the_bytes_of_format_1() {
     check_bytes(("queue_optional", OPTIONAL), optional(), &record::encode(&optional()), record::decode);
 }

@@ -48,7 +48,7 @@ fn client() -> Client {
     Client { id: ClientId::new(&"c".repeat(249)).unwrap(), host: ClientHost::new("10.0.0.1").unwrap() }
 }
 
-fn transaction() -> Transaction {
+pub(crate) fn transaction() -> Transaction {
     let producer = Producer { id: ProducerId::new(1), epoch: ProducerEpoch::new(0) };
     Transaction { id: TransactionalId::new("id").unwrap(), producer, number: 1 }
 }

@@ -2,6 +2,7 @@
 //!
 //! Never: reads a clock, touches a disk, or awaits.
 
+pub mod amqp10;
 pub mod extensions;
 pub mod filter;
 pub mod limit;
@@ -10,6 +11,6 @@ pub mod misuse;
 pub mod name_pattern;
 pub mod pattern;
 pub mod refusal;
-mod selector;
+pub mod selector;
 pub mod table;
 pub mod topology;

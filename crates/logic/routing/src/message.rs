@@ -9,13 +9,14 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_types::partitioner;
 use highwater_types::wire::{self, DecodeError, Fields, Raw};
 
 pub use death::{Death, DeathReason};
 pub use properties::Properties;
 
 use crate::extensions::HIDDEN_KEYS;
-use crate::table::Value;
+use crate::table::{Table, Value};
 
 /// The maximum size of a message's body in bytes, which is RabbitMQ's default.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
@@ -40,6 +41,18 @@ impl Message {
     /// Returns roughly how many bytes the message takes in memory.
     pub fn size(&self) -> usize {
         size_of::<Self>() + self.exchange.len() + self.routing_key.len() + self.properties.heap_size() + self.body.len()
+    }
+
+    /// Adds what consumers have noted about the message to its headers.
+    pub fn annotate(&mut self, annotations: &Table) {
+        let headers = self.properties.headers.get_or_insert_default();
+        annotations.iter().for_each(|(name, value)| headers.insert(name, value.clone()));
+    }
+
+    /// Returns a hash of its message group, which only a client of AMQP 1.0 can name.
+    pub fn group_hash(&self) -> Option<u32> {
+        let group = self.properties.original.as_ref()?.group()?;
+        Some(partitioner::partition_of(group.as_bytes(), u32::MAX).get())
     }
 
     /// Returns whether it has routing keys that no consumer may see. A queue keeps them for the case that it dies.

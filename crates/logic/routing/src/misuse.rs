@@ -13,8 +13,8 @@ pub enum Misuse<'a> {
     TransactionWithConfirms,
     #[error("channel is not transactional")]
     NoTransaction,
-    #[error("partial tx completion: a queue has not stored a message, and nothing was acked")]
-    PartialCommit,
+    #[error("partial tx completion: a queue has not stored a message, and nothing was acked: {0}")]
+    PartialCommit(&'a str),
     #[error("unknown delivery tag {0}")]
     UnknownDelivery(u64),
     #[error(
@@ -52,6 +52,8 @@ pub enum Misuse<'a> {
     InternalExchange { vhost: &'a str, name: &'a str },
     #[error("reached maximum ({0}) of consumers per connection; cancel those that are not used")]
     TooManyConsumers(usize),
+    #[error("another connection has the client id '{0}'; close it, or choose another id")]
+    ContainerInUse(&'a str),
     #[error("vhost '{0}' is deleted")]
     DeletedVhost(&'a str),
     #[error("connection refused for user '{user}': user connection limit ({max}) is reached")]
@@ -70,6 +72,7 @@ impl From<Misuse<'_>> for Refusal {
     fn from(misuse: Misuse<'_>) -> Self {
         let kind = match misuse {
             Misuse::DeletedVhost(_) => RefusalKind::Unavailable,
+            Misuse::ContainerInUse(_) => RefusalKind::Locked,
             Misuse::ReusedTag(_)
             | Misuse::TooManyConsumers(_)
             | Misuse::UserConnections { .. }

@@ -1,4 +1,5 @@
-//! The selectors of JMS, as RabbitMQ's JMS client sends them: parsed from SQL, and written as a term of Erlang.
+//! Selectors: those of JMS, and the filters of RabbitMQ's streams. They come as SQL, or from RabbitMQ's JMS client as a term
+//! of Erlang.
 //!
 //! A missing header is unknown, as is every result that depends on it. Values of different types are never equal, nor
 //! unequal. Only a selector that is true selects a message.
@@ -6,18 +7,30 @@
 //! Invariant: the time of an evaluation grows at most with the size of the selector times that of the headers.
 
 mod like;
+mod sql;
+mod subject;
 mod term;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use std::cmp::Ordering;
 
 use self::like::Like;
+use self::subject::Field;
+pub use self::subject::Subject;
 use self::term::Term;
+use crate::amqp10;
 use crate::table::{Table, Value};
 
 /// The argument of a binding that has its selector.
 const ARGUMENT: &str = "rjms_erlang_selector";
+/// The argument of a binding to a topic exchange that has a selector of JMS. Needs feature level 29, as does the next.
+pub const JMS_SELECTOR: &str = "x-jms-selector";
+/// The argument of such a binding that names a container whose messages are left out.
+pub const NO_LOCAL: &str = "x-jms-no-local";
+/// The most bytes of a selector in SQL.
+pub const SQL_BYTES_MAX: usize = 8 << 10;
 /// The most passes of one selector over the texts that its `LIKE` patterns are compared with.
 const PASSES_MAX: usize = 128;
 /// The length of the shortest term that names a header.
@@ -25,8 +38,17 @@ const TERM_BYTES: usize = 15;
 /// A pass looks at each character, and a search only at the names.
 const SEARCHES_PER_PASS: usize = 32;
 
+/// The two forms of SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// Double quotes enclose a name, and some names stand for the header fields of JMS.
+    Jms,
+    /// Double quotes enclose a string, and a name may begin with that of a section.
+    Streams,
+}
+
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Selector {
+pub struct Selector {
     expression: Expression,
     /// About how many searches for a header take as long as one evaluation.
     pub(crate) searches: usize,
@@ -35,7 +57,7 @@ pub(crate) struct Selector {
 #[derive(Debug, PartialEq, Eq)]
 enum Expression {
     Literal(Value),
-    Header(String),
+    Field(Field),
     Not(Box<Self>),
     IsNull(Box<Self>),
     And(Box<[Self; 2]>),
@@ -44,7 +66,7 @@ enum Expression {
     Compare(&'static [Ordering], Box<[Self; 2]>),
     Calculate(char, Box<[Self; 2]>),
     Between(Box<[Self; 3]>),
-    In(Box<Self>, Vec<String>),
+    In(Box<Self>, Vec<Self>),
     Like(Box<Self>, Like),
 }
 
@@ -56,30 +78,74 @@ enum Datum<'a> {
     Integer(i64),
     Float(f64),
     Text(&'a [u8]),
+    Binary(&'a [u8]),
+    Uuid([u8; 16]),
     /// A value of a type that JMS does not have.
     Other,
 }
 
 impl Selector {
-    /// Reads the selector in the arguments of a binding. The error is the text of the refusal.
+    /// Reads a selector in SQL.
+    ///
+    /// # Errors
+    /// The text of the refusal.
+    pub fn parse(text: &str, dialect: Dialect) -> Result<Self, String> {
+        let read = || {
+            if text.len() > SQL_BYTES_MAX {
+                return Err(format!("it has {} bytes, and the limit is {SQL_BYTES_MAX}", text.len()));
+            }
+            let parsed = sql::parse(text, dialect)?;
+            Self::new(parsed.expression, parsed.operands, parsed.passes)
+        };
+        read().map_err(|why: String| format!("invalid selector: {why}"))
+    }
+
+    /// Reads the selector in the arguments of a binding to an `x-jms-topic` exchange. The error is the text of the refusal.
     pub(crate) fn of(arguments: &Table) -> Result<Self, String> {
         let read = || {
             let text = arguments.get(ARGUMENT).and_then(Value::as_str).ok_or(format!("{ARGUMENT} is missing"))?;
             let mut passes = 0;
             let expression = Expression::of(&Term::parse(text)?, &mut passes)?;
-            match passes <= PASSES_MAX {
-                true => Ok(Self { expression, searches: 1 + text.len() / TERM_BYTES + passes * SEARCHES_PER_PASS }),
-                false => {
-                    Err(format!("its LIKE patterns need {passes} passes over a text, and the limit is {PASSES_MAX}"))
-                }
-            }
+            Self::new(expression, text.len() / TERM_BYTES, passes)
         };
         read().map_err(|why: String| format!("invalid JMS selector: {why}"))
     }
 
-    pub(crate) fn matches(&self, headers: Option<&Table>) -> bool {
-        self.expression.evaluate(headers) == Datum::Bool(true)
+    /// Does the same for a binding to a topic exchange, which need not have one.
+    pub(crate) fn of_subscription(arguments: &Table) -> Result<Option<Self>, String> {
+        let text = |name| arguments.get(name).map(|value| value.as_str().ok_or(format!("{name} must be a string")));
+        let selector = text(JMS_SELECTOR).transpose()?.map(|text| Self::parse(text, Dialect::Jms)).transpose()?;
+        let Some(container) = text(NO_LOCAL).transpose()? else { return Ok(selector) };
+        let both = [Expression::Field(Field::Origin), Expression::Literal(container.into())];
+        let is_foreign = Expression::Compare(&[Ordering::Less, Ordering::Greater], Box::new(both));
+        Ok(Some(match selector {
+            Some(Self { expression, searches }) => {
+                Self { expression: Expression::And(Box::new([is_foreign, expression])), searches: searches + 1 }
+            }
+            None => Self { expression: is_foreign, searches: 1 },
+        }))
     }
+
+    fn new(expression: Expression, operands: usize, passes: usize) -> Result<Self, String> {
+        if passes > PASSES_MAX {
+            return Err(format!("its LIKE patterns need {passes} passes over a text, and the limit is {PASSES_MAX}"));
+        }
+        Ok(Self { expression, searches: 1 + operands + passes * SEARCHES_PER_PASS })
+    }
+
+    pub fn matches(&self, subject: &Subject<'_>) -> bool {
+        self.expression.evaluate(subject) == Datum::Bool(true)
+    }
+
+    /// Returns the effort of an evaluation for headers of this size, in the steps that routing counts.
+    pub const fn steps(&self, header_bytes: usize) -> usize {
+        steps_of(self.searches, header_bytes)
+    }
+}
+
+/// Returns the effort of searching headers so many times.
+pub(crate) const fn steps_of(searches: usize, header_bytes: usize) -> usize {
+    searches.saturating_mul(20 + header_bytes / 16)
 }
 
 impl Expression {
@@ -108,14 +174,17 @@ impl Expression {
         let (zero, unknown) = (Term::Integer(0), || format!("'{operator}' is unknown, or has other operands"));
         let mut of = |term| Self::of(term, passes);
         Ok(match (operator, operands) {
-            ("ident", [Term::Text(name)]) => Self::Header(name.clone()),
+            ("ident", [Term::Text(name)]) => Self::Field(Field::Header(name.clone())),
             ("not", [operand]) => Self::Not(Box::new(of(operand)?)),
             ("is_null", [operand]) => Self::IsNull(Box::new(of(operand)?)),
             ("+", [operand]) => Self::Calculate('+', Box::new([of(&zero)?, of(operand)?])),
             ("-", [operand]) => Self::Calculate('-', Box::new([of(&zero)?, of(operand)?])),
             ("between", [value, low, high]) => Self::Between(Box::new([of(value)?, of(low)?, of(high)?])),
             ("in", [value, Term::List(items)]) => {
-                let text = |item: &Term| if let Term::Text(text) = item { Some(text.clone()) } else { None };
+                let text = |item: &Term| match item {
+                    Term::Text(text) => Some(Self::Literal(text.as_str().into())),
+                    _ => None,
+                };
                 Self::In(Box::new(of(value)?), items.iter().map(text).collect::<Option<_>>().ok_or_else(unknown)?)
             }
             ("like", [value, Term::Text(pattern), escape]) => {
@@ -142,15 +211,11 @@ impl Expression {
         })
     }
 
-    fn evaluate<'a>(&'a self, headers: Option<&'a Table>) -> Datum<'a> {
-        let of = |expression: &'a Self| expression.evaluate(headers);
-        let of_text = |expression, test: &dyn Fn(&[u8]) -> bool| match of(expression) {
-            Datum::Unknown => Datum::Unknown,
-            datum => Datum::Bool(matches!(datum, Datum::Text(text) if test(text))),
-        };
+    fn evaluate<'a>(&'a self, subject: &'a Subject<'_>) -> Datum<'a> {
+        let of = |expression: &'a Self| expression.evaluate(subject);
         match self {
             Self::Literal(value) => Datum::of(value),
-            Self::Header(name) => headers.and_then(|headers| headers.get(name)).map_or(Datum::Unknown, Datum::of),
+            Self::Field(field) => subject.get(field),
             Self::Not(operand) => match of(operand) {
                 Datum::Bool(is_true) => Datum::Bool(!is_true),
                 _ => Datum::Unknown,
@@ -164,8 +229,18 @@ impl Expression {
                 let [value, low, high] = all.each_ref().map(of);
                 joined([[low, value], [value, high]].map(|it| compared(&[Ordering::Less, Ordering::Equal], it)), false)
             }
-            Self::In(operand, texts) => of_text(operand, &|text| texts.iter().any(|it| it.as_bytes() == text)),
-            Self::Like(operand, like) => of_text(operand, &|text| like.matches(&String::from_utf8_lossy(text))),
+            Self::In(operand, items) => match of(operand) {
+                Datum::Unknown => Datum::Unknown,
+                value => {
+                    let is_equal = |item| compared(&[Ordering::Equal], [value, of(item)]) == Datum::Bool(true);
+                    Datum::Bool(items.iter().any(is_equal))
+                }
+            },
+            Self::Like(operand, like) => match of(operand) {
+                Datum::Unknown => Datum::Unknown,
+                Datum::Text(text) => Datum::Bool(like.matches(&String::from_utf8_lossy(text))),
+                _ => Datum::Bool(false),
+            },
         }
     }
 }
@@ -186,6 +261,21 @@ impl<'a> Datum<'a> {
             Value::F32(bits) => Self::Float(f32::from_bits(*bits).into()),
             Value::F64(bits) => Self::Float(f64::from_bits(*bits)),
             Value::Text(text) => Self::Text(text),
+            Value::Bytes(bytes) => Self::Binary(bytes),
+            other => other.as_i64().map_or(Self::Other, Self::Integer),
+        }
+    }
+
+    fn of_amqp10(value: amqp10::Value<'a>) -> Self {
+        match value {
+            amqp10::Value::Null => Self::Unknown,
+            amqp10::Value::Bool(is_true) => Self::Bool(is_true),
+            amqp10::Value::F32(bits) => Self::Float(f32::from_bits(bits).into()),
+            amqp10::Value::F64(bits) => Self::Float(f64::from_bits(bits)),
+            amqp10::Value::String(text) | amqp10::Value::Symbol(text) => Self::Text(text.as_bytes()),
+            amqp10::Value::Binary(bytes) => Self::Binary(bytes),
+            amqp10::Value::Uuid(bytes) => Self::Uuid(bytes),
+            amqp10::Value::U64(number) => number.try_into().map_or(Self::Float(number as f64), Self::Integer),
             other => other.as_i64().map_or(Self::Other, Self::Integer),
         }
     }
@@ -212,7 +302,10 @@ fn compared<'a>(orders: &[Ordering], both: [Datum<'_>; 2]) -> Datum<'a> {
     let order = match both {
         [Datum::Unknown, _] | [_, Datum::Unknown] => return Datum::Unknown,
         [Datum::Bool(left), Datum::Bool(right)] => Some(left.cmp(&right)),
-        [Datum::Text(left), Datum::Text(right)] => Some(left.cmp(right)),
+        [Datum::Text(left), Datum::Text(right)] | [Datum::Binary(left), Datum::Binary(right)] => Some(left.cmp(right)),
+        [Datum::Uuid(left), Datum::Uuid(right)] => Some(left.cmp(&right)),
+        [Datum::Uuid(left), Datum::Binary(right)] => Some(left.as_slice().cmp(right)),
+        [Datum::Binary(left), Datum::Uuid(right)] => Some(left.cmp(right.as_slice())),
         [Datum::Integer(left), Datum::Integer(right)] => Some(left.cmp(&right)),
         [left, right] => left.as_float().zip(right.as_float()).and_then(|(left, right)| left.partial_cmp(&right)),
     };
@@ -225,6 +318,9 @@ fn calculated<'a>(operator: char, both: [Datum<'_>; 2]) -> Datum<'a> {
         ('+', [Datum::Integer(left), Datum::Integer(right)]) => left.checked_add(right),
         ('-', [Datum::Integer(left), Datum::Integer(right)]) => left.checked_sub(right),
         ('*', [Datum::Integer(left), Datum::Integer(right)]) => left.checked_mul(right),
+        ('%', [Datum::Integer(left), Datum::Integer(right)]) => {
+            return left.checked_rem(right).map_or(Datum::Unknown, Datum::Integer);
+        }
         _ => None,
     };
     let [Some(left), Some(right)] = both.map(Datum::as_float) else { return Datum::Unknown };
@@ -232,6 +328,7 @@ fn calculated<'a>(operator: char, both: [Datum<'_>; 2]) -> Datum<'a> {
         '+' => left + right,
         '-' => left - right,
         '*' => left * right,
+        '%' => left % right,
         _ => left / right,
     };
     exact.map_or(Datum::Float(rounded), Datum::Integer)

@@ -298,7 +298,7 @@ class PublishToExchangeResponse(_message.Message):
     def __init__(self, copies: _Optional[int] = ...) -> None: ...
 
 class AmqpConnection(_message.Message):
-    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by", "claimed_user", "local_address", "open_channels")
+    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by", "claimed_user", "local_address", "open_channels", "container")
     NODE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     VHOST_FIELD_NUMBER: _ClassVar[int]
@@ -314,6 +314,7 @@ class AmqpConnection(_message.Message):
     CLAIMED_USER_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     OPEN_CHANNELS_FIELD_NUMBER: _ClassVar[int]
+    CONTAINER_FIELD_NUMBER: _ClassVar[int]
     node: int
     number: int
     vhost: str
@@ -329,7 +330,8 @@ class AmqpConnection(_message.Message):
     claimed_user: str
     local_address: str
     open_channels: _containers.RepeatedCompositeFieldContainer[AmqpChannel]
-    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ..., claimed_user: _Optional[str] = ..., local_address: _Optional[str] = ..., open_channels: _Optional[_Iterable[_Union[AmqpChannel, _Mapping]]] = ...) -> None: ...
+    container: str
+    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ..., claimed_user: _Optional[str] = ..., local_address: _Optional[str] = ..., open_channels: _Optional[_Iterable[_Union[AmqpChannel, _Mapping]]] = ..., container: _Optional[str] = ...) -> None: ...
 
 class AmqpChannel(_message.Message):
     __slots__ = ("number", "prefetch", "shared_prefetch", "confirms", "transactional", "unacked", "unconfirmed")

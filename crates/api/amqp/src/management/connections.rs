@@ -69,6 +69,7 @@ fn listed(connection: ConnectionInfo, with_channels: bool) -> v1::AmqpConnection
         address: connection.peer.address.map(|address| address.to_string()).unwrap_or_default(),
         name: connection.peer.name,
         product: connection.peer.product,
+        container: connection.peer.container,
         encrypted: connection.peer.is_encrypted,
         connected_at_ms: connection.since.as_ms(),
         channels: connection.channels.len() as u64,

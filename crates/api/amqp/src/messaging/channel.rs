@@ -3,9 +3,12 @@
 //! Invariant: a call about a queue sees everything that the channel has published to it or settled before, apart from
 //! publications that are held back: the call may be what makes room for them.
 
+mod commit;
 mod confirms;
 mod consume;
+mod credit;
 mod deliveries;
+mod destinations;
 mod publish;
 mod replies;
 mod spread;
@@ -29,16 +32,18 @@ use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{DeclareQueue, Queue};
 use highwater_runtime::admission::BytePermit;
 
+pub use self::confirms::Confirmed;
 use self::confirms::Confirms;
-pub use self::consume::Consume;
 use self::consume::Consumer;
+pub use self::consume::{Consume, LinkTerms};
 use self::deliveries::Deliveries;
 pub use self::deliveries::{Delivery, Settlement};
+pub use self::destinations::{Sharing, TOPICS, TopicSubscription};
 pub use self::publish::Publish;
 use self::spread::Spread;
 use self::streams::StreamConsumer;
 use self::timeouts::Timeouts;
-use self::transaction::Transaction;
+pub use self::transaction::{Transaction, Uncommitted};
 use super::reservation::Reservation;
 use super::series::Series;
 use super::{ChannelInfo, Connection, Result};
@@ -60,9 +65,10 @@ pub enum Event {
         sequence: u64,
         /// True if the outcome also applies to all earlier ones that had none.
         is_multiple: bool,
-        /// True if every queue that it was routed to has it.
-        is_stored: bool,
+        outcome: Confirmed,
     },
+    /// The consumer with this tag has used up its credit, or has got every message that is available for it.
+    Drained(Arc<str>),
     /// A mandatory message without a route. It precedes its confirm.
     Return(Arc<Message>),
     /// The consumer with this tag has ended, because its queue is gone.
@@ -197,6 +203,16 @@ impl Channel {
         })
     }
 
+    /// Waits until the acks and rejections so far are stored.
+    pub async fn until_settled(&mut self) -> Result<()> {
+        self.links.until_settled().await
+    }
+
+    /// Takes the place of a link that is no consumer, which costs the node as much.
+    pub fn take_place(&self) -> Result<BytePermit> {
+        self.connection.take_place()
+    }
+
     /// Returns whether a queue has no room for earlier publications. The caller passes no further ones meanwhile.
     pub fn is_held_back(&self) -> bool {
         self.links.is_held_back()
@@ -255,6 +271,7 @@ impl Channel {
                 Report::Stored(sequences, outcome) => self.confirms.note(&sequences, &outcome),
                 Report::Delivered(address, item) => self.arrive(address, item),
                 Report::Partitions(address, count) => self.spread_consumers(address, count),
+                Report::Exhausted(address, id, number) => self.spread.note_exhausted(address, id, number),
                 Report::Failed(refusal) => self.events.push_back(Event::Failed(refusal)),
                 Report::Cancelled(id) => {
                     let ended = self.remove_consumer(id);

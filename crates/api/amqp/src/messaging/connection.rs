@@ -37,6 +37,8 @@ pub struct Peer {
     pub product: String,
     /// True if it uses TLS.
     pub is_encrypted: bool,
+    /// Its container id, if it speaks AMQP 1.0.
+    pub container: Option<String>,
 }
 
 /// An open connection.
@@ -55,6 +57,8 @@ pub struct ConnectionInfo {
     pub consumers: Vec<ConsumerInfo>,
     /// Whether its publishers are held back.
     pub blocking: Blocking,
+    /// True if it must be the only one of its container, and some node could not be asked.
+    pub(super) may_have_namesake: bool,
 }
 
 /// An open channel, which keeps these values current.
@@ -130,6 +134,7 @@ impl VirtualHost {
             channels: Vec::new(),
             consumers: Vec::new(),
             blocking: Blocking::default(),
+            may_have_namesake: false,
         };
         locked(&self.service.state().messaging.connections.open).insert(id, info);
         Connection(Arc::new(Open { id, vhost: self, client, claimed_user }))
@@ -144,6 +149,11 @@ impl Connection {
     /// Returns the state that tells whether its publishers are held back.
     pub fn blocking(&self) -> Blocking {
         self.with_info(|info| info.blocking.clone()).unwrap_or_default()
+    }
+
+    /// Returns the time of the node.
+    pub fn now(&self) -> Timestamp {
+        self.0.vhost.service.clock.now()
     }
 
     /// Opens a channel.
@@ -177,10 +187,11 @@ impl Connection {
     }
 
     /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers
-    /// is gone, the node is cut off from its cluster, or an administrator closes it.
+    /// is gone, the node is cut off from its cluster, its container id was not free, or an administrator closes it.
     pub fn ended(&self) -> BoxFuture<'static, Refusal> {
         let vhost = self.0.vhost.clone();
         let id = self.0.id;
+        let connection = self.clone();
         Box::pin(async move {
             let closing = vhost.service.identity().notes.as_ref().map(|notes| notes.closing.cancelled());
             let error = tokio::select! {
@@ -190,6 +201,7 @@ impl Connection {
                 error = vhost.service.until_withdrawn() => error,
                 error = vhost.service.until_isolated() => error,
                 refusal = until_refused(&vhost, id) => return refusal,
+                Some(refusal) = Box::pin(async move { connection.until_namesake().await }) => return refusal,
             };
             Refusal::new(RefusalKind::Unavailable, error.message)
         })

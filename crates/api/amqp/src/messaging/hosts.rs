@@ -5,11 +5,14 @@ mod attached;
 mod consumers;
 mod duplicates;
 mod full_queues;
+mod groups;
 mod held_back;
 mod length;
 mod partition;
 mod queue;
 mod rates;
+mod search;
+mod selections;
 mod store;
 mod writer;
 

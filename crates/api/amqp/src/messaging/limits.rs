@@ -1,4 +1,4 @@
-//! The limits of users and virtual hosts on connections and channels.
+//! The limits of users and virtual hosts on connections and channels, and the one connection of a client id.
 //!
 //! A new one is listed on its node first, and then counted with those of the other nodes, so two nodes cannot both give away
 //! the last place. A node that does not answer counts as empty, because its clients are about to come here.
@@ -10,29 +10,35 @@ use highwater_api_core::{Service, locked};
 use highwater_api_relay::{Handlers, NodeCall};
 use highwater_routing::limit::Limit;
 use highwater_routing::misuse::Misuse;
-use highwater_types::message;
+use highwater_routing::refusal::Refusal;
+use highwater_types::{FeatureLevel, message};
+use tokio::time::sleep;
 
 use super::Connection;
 use crate::AmqpService;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Asks a node for its connections. Needs feature level 22, as does every limit.
 struct CountConnections {
     user: Option<String>,
     vhost: String,
+    /// Needs feature level 29.
+    container: Option<String>,
 }
 
-message! { CountConnections { user = 1, vhost = 2 } }
+message! { CountConnections { user = 1, vhost = 2, container = 3 } }
 
 #[derive(Default)]
 struct Counts {
     user_connections: u64,
     user_channels: u64,
     vhost_connections: u64,
+    container_connections: u64,
 }
 
-message! { Counts { user_connections = 1, user_channels = 2, vhost_connections = 3 } }
+message! { Counts { user_connections = 1, user_channels = 2, vhost_connections = 3, container_connections = 4 } }
 
 impl NodeCall for CountConnections {
     const FORMAT: u8 = 0x48;
@@ -51,6 +57,51 @@ pub(crate) fn register_calls(handlers: &mut Handlers) {
 }
 
 impl Connection {
+    /// Fails if the cluster does not serve AMQP 1.0 yet, or if this has to be the only connection of its container and is not.
+    pub async fn check_container(&self, is_sole: bool) -> super::Result<()> {
+        let service = &self.virtual_host().service;
+        service.require(FeatureLevel::AMQP_10, "AMQP 1.0")?;
+        if is_sole && let Some(container) = self.container() {
+            let (is_shared, is_certain) = self.find_namesake(&container).await;
+            if is_shared {
+                return Err(Misuse::ContainerInUse(&container).into());
+            }
+            self.with_info(|info| info.may_have_namesake = !is_certain);
+        }
+        Ok(())
+    }
+
+    /// Resolves if a node that was silent when this connection took its container id has a connection with that id.
+    pub(super) async fn until_namesake(&self) -> Option<Refusal> {
+        let container = self.with_info(|info| info.may_have_namesake)?.then(|| self.container())??;
+        let mut was_shared = false;
+        loop {
+            sleep(RECHECK_INTERVAL).await;
+            let (is_shared, is_certain) = self.find_namesake(&container).await;
+            // Twice, because a node that returns may not have noticed yet that its client has left.
+            if is_shared && was_shared {
+                return Some(Misuse::ContainerInUse(&container).into());
+            }
+            if is_certain && !is_shared {
+                return None;
+            }
+            was_shared = is_shared;
+        }
+    }
+
+    fn container(&self) -> Option<String> {
+        self.with_info(|info| info.peer.container.clone()).flatten()
+    }
+
+    /// Returns whether another connection has this container id, and whether all nodes have answered.
+    async fn find_namesake(&self, container: &str) -> (bool, bool) {
+        let service = &self.virtual_host().service;
+        let vhost = self.virtual_host().name().to_owned();
+        let question = CountConnections { user: None, vhost, container: Some(container.to_owned()) };
+        let (counts, answers) = service.count_everywhere(question).await;
+        (counts.container_connections > 1, answers >= service.router.image().nodes().count())
+    }
+
     /// Fails if this connection, or its newest channel, is beyond a limit of that kind.
     pub fn check_limit(&self, limit: Limit) -> BoxFuture<'_, super::Result<()>> {
         Box::pin(async move {
@@ -62,8 +113,12 @@ impl Connection {
             if of_user.is_none() && of_vhost.is_none() {
                 return Ok(());
             }
-            let counts = service
-                .count_everywhere(CountConnections { user: name.map(str::to_owned), vhost: vhost.to_owned() })
+            let (counts, _) = service
+                .count_everywhere(CountConnections {
+                    user: name.map(str::to_owned),
+                    vhost: vhost.to_owned(),
+                    container: None,
+                })
                 .await;
             let user = name.or(self.claimed_user()).unwrap_or_default();
             let misuse = match (limit, of_user, of_vhost) {
@@ -82,20 +137,27 @@ impl Connection {
 }
 
 impl AmqpService {
-    async fn count_everywhere(&self, question: CountConnections) -> Counts {
+    /// Also returns the number of nodes that have answered.
+    async fn count_everywhere(&self, question: CountConnections) -> (Counts, usize) {
         let mut sum = self.count_here(&question);
-        for counts in self.relay().ask_each(&self.relay().reached_nodes(), &question, CALL_TIMEOUT).await {
+        let answers = self.relay().ask_each(&self.relay().reached_nodes(), &question, CALL_TIMEOUT).await;
+        for counts in &answers {
             sum.user_connections += counts.user_connections;
             sum.user_channels += counts.user_channels;
             sum.vhost_connections += counts.vhost_connections;
+            sum.container_connections += counts.container_connections;
         }
-        sum
+        (sum, answers.len() + 1)
     }
 
-    fn count_here(&self, CountConnections { user, vhost }: &CountConnections) -> Counts {
+    fn count_here(&self, CountConnections { user, vhost, container }: &CountConnections) -> Counts {
         let mut counts = Counts::default();
         for connection in locked(&self.state().messaging.connections.open).values() {
-            counts.vhost_connections += u64::from(*connection.vhost == **vhost);
+            if *connection.vhost == **vhost {
+                counts.vhost_connections += 1;
+                counts.container_connections +=
+                    u64::from(container.is_some() && connection.peer.container == *container);
+            }
             if connection.user == *user {
                 counts.user_connections += 1;
                 counts.user_channels += connection.channels.len() as u64;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_api_core::ApiError;
-use highwater_api_queues::{DeadLetterWait, Delay, route_message};
+use highwater_api_queues::DeadLetterWait;
 use highwater_api_relay::links::Links;
 use highwater_api_relay::protocol::{Address, Answer, Call, Publication, QueueStatus, Stamp, Stored, WhenFull};
+use highwater_api_relay::router::{Delay, route_message};
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::RefusalKind;
@@ -62,8 +63,10 @@ impl VirtualHost {
             let message = Arc::clone(&message);
             let delay_ms = delay.ms_at(address);
             let when_full = WhenFull::Refuse;
-            links
-                .publish(address, Publication { sequence, message, delay_ms, is_dead_letter: false, stamp, when_full });
+            links.publish(
+                address,
+                Publication { sequence, message, delay_ms, is_dead_letter: false, stamp, when_full, staging: None },
+            );
         }
         Ok(links.outcomes(count).await)
     }
@@ -236,7 +239,7 @@ async fn call_all(links: &mut Links, queue: &Queue, request: Call) -> Result<Ans
     let mut sum = Answer::default();
     let partitions = links.service().router.image().partition_count_of(queue);
     for partition in 0..partitions {
-        let answer = links.call_queue(queue, partition, request).await?;
+        let answer = links.call_queue(queue, partition, request.clone()).await?;
         sum.status.add(&answer.status);
         sum.is_refused |= answer.is_refused;
     }

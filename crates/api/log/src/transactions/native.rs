@@ -43,7 +43,7 @@ impl LogService {
     pub async fn finish_transaction(&self, request: v1::EndTransactionRequest) -> Result<v1::EndTransactionResponse> {
         let id = self.transactional_id(&request.transactional_id)?;
         let producer = producer_of(request.producer)?;
-        let ending = Ending { producer, is_commit: request.commit, raises_epoch: true, ack: None, spare: None };
+        let ending = Ending::new(producer, request.commit, true);
         let status = self.coordinate(Route::Forward, &id, Command::End(ending)).await?;
         Ok(v1::EndTransactionResponse { producer: Some(wire_producer_of(status.producer)) })
     }

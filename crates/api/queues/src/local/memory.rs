@@ -18,7 +18,7 @@ use highwater_runtime::clock::{Clock, Times};
 use highwater_types::{Offset, Timestamp};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::{LocalQueue, Medium};
+use super::{Body, Excerpt, LocalQueue, Medium};
 
 /// The longest wait for a deadline, because the wall clock may be changed.
 const TICK_MS_MAX: u64 = 1_000;
@@ -42,7 +42,7 @@ pub struct Memory {
     image: QueuesImage,
     leases: LeaseTable,
     messages: BTreeMap<Offset, Kept>,
-    end: Offset,
+    pub(super) end: Offset,
     pub bytes: usize,
     started: Instant,
     timer: Pin<Box<Sleep>>,
@@ -104,6 +104,12 @@ impl Memory {
 
     pub(super) fn message(&self, offset: Offset) -> Option<Arc<Message>> {
         self.messages.get(&offset).map(|kept| Arc::clone(&kept.message))
+    }
+
+    pub(super) fn excerpt(&self, from: Offset, max: usize) -> Excerpt {
+        let mut rest = self.messages.range(from..).map(|(_, kept)| kept);
+        let messages = rest.by_ref().take(max).map(|kept| (kept.head, Body::Memory(Arc::clone(&kept.message))));
+        Excerpt { messages: messages.collect(), end: rest.next().map_or(self.end, |kept| kept.head.offset) }
     }
 
     pub(super) fn deliver_at(&self, offset: Offset) -> Option<Timestamp> {

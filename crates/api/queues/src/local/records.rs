@@ -71,6 +71,8 @@ pub struct Records {
     pub next_bytes: usize,
     /// Set for a reader of one answer. Any other reads ahead, and takes a first message of any size.
     limit: Option<Limit>,
+    /// True if the messages behind the leased ones are not likely to be next.
+    is_scattered: bool,
     /// Sorted by offset.
     decoded: VecDeque<Record>,
 }
@@ -85,6 +87,11 @@ impl Records {
     /// Returns a reader for one answer, in which each message has the name of its topic.
     pub fn within(bytes: usize, topic: &str) -> Self {
         Self { limit: Some(Limit { bytes, name_bytes: topic.len() }), ..Self::default() }
+    }
+
+    /// Returns a reader that decodes only the leased messages.
+    pub fn scattered() -> Self {
+        Self { is_scattered: true, ..Self::default() }
     }
 
     /// Returns the messages in the order of their leases, and begins the next answer.
@@ -105,7 +112,7 @@ impl Records {
     }
 
     async fn decode(&mut self, partition: &PartitionHandle, first: Offset, next: &[Lease]) -> Result<()> {
-        if self.limit.is_none() && next.is_sorted_by_key(|lease| lease.offset) {
+        if self.limit.is_none() && !self.is_scattered && next.is_sorted_by_key(|lease| lease.offset) {
             let following = (first.get() + 1..partition.last_stable().get()).filter_map(Offset::new);
             let wanted: Vec<Offset> = std::iter::once(first).chain(following).take(READ_AHEAD).collect();
             self.decoded = partition.records_within(&wanted, 1, Duration::ZERO).await?.0.into();

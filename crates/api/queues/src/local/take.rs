@@ -5,7 +5,7 @@
 
 use highwater_api_core::Result;
 use highwater_api_relay::protocol::Lost;
-use highwater_groups::queue::{Acquired, Answer, Command, Lease, MessageState, Outcome, Reason, Stall, Terms};
+use highwater_groups::queue::{Acquired, Answer, Command, Lease, Message, MessageState, Outcome, Reason, Stall, Terms};
 use highwater_types::Offset;
 
 use super::{LocalQueue, mismatched};
@@ -45,6 +45,8 @@ pub struct Taking {
     pub stall: Option<Stall>,
     /// The next message, if it has to come from the bucket or be repaired first.
     pub awaited: Option<Offset>,
+    /// The only messages that are wanted, if there are such.
+    pub(super) among: Option<Vec<Message>>,
 }
 
 /// The same afterwards.
@@ -69,6 +71,13 @@ impl LocalQueue {
     pub async fn take(&self, max: usize, terms: &Terms, contents: &mut impl Contents) -> Result<Taken> {
         let mut taking = Taking::default();
         self.take_more(&mut taking, max, terms, contents).await?;
+        self.confirm(taking).await
+    }
+
+    /// Does the same with those of some messages that are deliverable, in this order.
+    pub async fn take_among(&self, max: usize, among: Vec<Message>, contents: &mut impl Contents) -> Result<Taken> {
+        let mut taking = Taking { among: Some(among), ..Taking::default() };
+        self.take_more(&mut taking, max, &Terms::held(), contents).await?;
         self.confirm(taking).await
     }
 
@@ -101,7 +110,7 @@ impl LocalQueue {
         terms: &Terms,
         contents: &mut impl Contents,
     ) -> Result<bool> {
-        let Acquired { leases, stall } = self.acquire(max, terms.clone()).await?;
+        let Acquired { leases, stall } = self.acquire(max, terms.clone(), taking.among.clone()).await?;
         let mut left = leases.as_slice();
         let mut ended = Vec::new();
         let mut failure = None;
@@ -163,7 +172,7 @@ impl LocalQueue {
         self.confirm(Taking { leases, ..Taking::default() }).await
     }
 
-    pub async fn confirm(&self, Taking { leases, stall, awaited }: Taking) -> Result<Taken> {
+    pub async fn confirm(&self, Taking { leases, stall, awaited, .. }: Taking) -> Result<Taken> {
         if !leases.is_empty()
             && let Err(error) = self.confirm_leader().await
         {
@@ -178,8 +187,13 @@ impl LocalQueue {
         self.give_back(&taking.leases).await;
     }
 
-    async fn acquire(&self, max: usize, terms: Terms) -> Result<Acquired> {
-        match self.ask(Command::Acquire { worker: self.worker.clone(), max, terms }).await? {
+    async fn acquire(&self, max: usize, terms: Terms, among: Option<Vec<Message>>) -> Result<Acquired> {
+        let worker = self.worker.clone();
+        let command = match among {
+            Some(messages) => Command::AcquireAmong { worker, max, terms, messages },
+            None => Command::Acquire { worker, max, terms },
+        };
+        match self.ask(command).await? {
             Answer::Acquire(acquired) => Ok(acquired),
             other => Err(mismatched(&other)),
         }
@@ -211,8 +225,8 @@ impl LocalQueue {
                 // This removes nothing, but its answer waits for the records in flight.
                 self.ask(Command::Remove { tokens: Vec::new() }).await?;
             }
-            let held =
-                self.acquire(offsets.len(), Terms { claimed: Some(offsets.clone()), ..Terms::held() }).await?.leases;
+            let terms = Terms { claimed: Some(offsets.clone()), ..Terms::held() };
+            let held = self.acquire(offsets.len(), terms, None).await?.leases;
             offsets.retain(|offset| held.binary_search_by_key(offset, |lease| lease.offset).is_err());
             leases.extend(held);
             if offsets.is_empty() {

@@ -11,14 +11,16 @@ use futures_util::future::BoxFuture;
 use highwater_api_core::{Result, locked};
 use highwater_api_relay::links::Links;
 use highwater_api_relay::protocol::{Address, Stamp, Stored};
+use highwater_api_relay::router::Delay;
 use highwater_routing::message::{DeathReason, Message};
+use highwater_routing::table::Table;
 use highwater_runtime::Backoff;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::{MOVED_MAX, Rule, death_of};
-use crate::{Body, Delay, LocalQueue, QueueService, Records};
+use crate::{Body, LocalQueue, QueueService, Records};
 
 const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
 /// The length of an attempt from which its target counts as away.
@@ -31,6 +33,8 @@ pub(super) struct Letter {
     pub(super) attempts: u32,
     pub(super) stamp: Stamp,
     pub(super) delay: Delay,
+    /// What consumers have noted about the message.
+    pub(super) annotations: Option<Arc<Table>>,
     /// The message that is on its way to some target, and that the others share.
     pub(super) copy: Arc<Mutex<Weak<Message>>>,
 }

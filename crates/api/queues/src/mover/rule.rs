@@ -7,6 +7,7 @@ use highwater_api_core::matching::Matching;
 use highwater_api_core::{Result, locked};
 use highwater_api_relay::links::Links;
 use highwater_api_relay::protocol::{Address, Publication, Stored, WhenFull, sender_of};
+use highwater_api_relay::router::route_message;
 use highwater_groups::deletion::Reader;
 use highwater_metadata::{MetadataImage, SqsQueue};
 use highwater_routing::message::Message;
@@ -17,7 +18,7 @@ use highwater_types::{PartitionId, TopicPartition};
 use super::backlog::{Letter, Source};
 use crate::from_source::moved_message;
 use crate::sqs_queues::record;
-use crate::{Body, Pending, QueueService, route_message};
+use crate::{Body, Pending, QueueService};
 
 #[derive(Clone, PartialEq)]
 pub enum Rule {
@@ -118,7 +119,15 @@ impl Rule {
                     let when_full = if frees_disk { WhenFull::Overdraw } else { WhenFull::Refuse };
                     let message = body.into_message(&queue.name);
                     let delay_ms = letter.delay.ms_at(address);
-                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp: letter.stamp, when_full }
+                    Publication {
+                        sequence,
+                        message,
+                        delay_ms,
+                        is_dead_letter: true,
+                        stamp: letter.stamp,
+                        when_full,
+                        staging: None,
+                    }
                 };
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
             }
@@ -147,10 +156,13 @@ impl Rule {
 fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
     let exchange = queue.options.dead_letter_exchange.as_deref().unwrap_or_default();
     let key = queue.options.dead_letter_routing_key.as_deref();
-    let message = match body {
+    let mut message = match body {
         Body::Record(record) => Arc::new(moved_message(&record, &queue.name)),
         Body::Memory(message) => message,
     };
+    if let Some(annotations) = &letter.annotations {
+        Arc::make_mut(&mut message).annotate(annotations);
+    }
     let mut copy = message.dead_lettered(&queue.name, letter.reason, exchange, key, letter.stamp.since);
     // An adopted topic may have records that were never checked, and the next queue would vouch for them.
     copy.properties.user_id.take_if(|_| queue.is_adopted());

@@ -177,7 +177,8 @@ impl QueueService {
             let message = Arc::new(message);
             let when_full = WhenFull::Refuse;
             // As a dead letter, it is not dead-lettered again by a queue that is full.
-            let copy = Publication { sequence, message, delay_ms: 0, is_dead_letter: true, stamp, when_full };
+            let copy =
+                Publication { staging: None, sequence, message, delay_ms: 0, is_dead_letter: true, stamp, when_full };
             links.publish(Address::in_turn(&image, to, stamp.turn()), copy);
         }
         links.outcomes(count).await

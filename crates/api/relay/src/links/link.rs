@@ -86,7 +86,7 @@ impl Link {
 
     /// Adds a consumer without waiting for the host.
     pub(super) fn extend(&mut self, subscription: Subscription) {
-        self.subscriptions.push(subscription);
+        self.subscriptions.push(subscription.clone());
         self.send(Request::Extend(subscription));
     }
 
@@ -97,16 +97,27 @@ impl Link {
 
     /// Is sent also if the link has this credit already, because the host may have more.
     pub(super) fn set_credit(&mut self, consumer: ConsumerId, credit: Option<usize>) {
-        if let Some(subscription) = self.subscriptions.iter_mut().find(|subscription| subscription.consumer == consumer)
-        {
+        if let Some(subscription) = self.subscription_of(consumer) {
             subscription.credit = credit;
+            subscription.exhausts = None;
             self.send(Request::Credit { consumer, credit });
         }
     }
 
+    pub(super) fn exhaust(&mut self, consumer: ConsumerId, number: u64) {
+        if let Some(subscription) = self.subscription_of(consumer) {
+            subscription.exhausts = Some(number);
+            self.send(Request::Exhaust { consumer, number });
+        }
+    }
+
+    fn subscription_of(&mut self, consumer: ConsumerId) -> Option<&mut Subscription> {
+        self.subscriptions.iter_mut().find(|subscription| subscription.consumer == consumer)
+    }
+
     pub(super) fn call(&mut self, call: Call) {
         if self.is_attached {
-            self.send(Request::Call(call));
+            self.send(Request::Call(call.clone()));
         }
         self.call = Some(call);
     }
@@ -176,14 +187,14 @@ impl Link {
                 self.is_attached = true;
                 let attempts: Vec<Publication> = self.publications.values_mut().map(Publication::attempt).collect();
                 attempts.into_iter().for_each(|attempt| self.send(Request::Publish(attempt)));
-                self.call.into_iter().for_each(|call| self.send(Request::Call(call)));
+                self.call.iter().for_each(|call| self.send(Request::Call(call.clone())));
                 // A host that fails at the same request again and again must not keep it from timing out.
                 if self.is_publishing() || self.is_settling() || self.call.is_some() {
                     return;
                 }
             }
             Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
-            Notice::HeldBack { .. } => {}
+            Notice::HeldBack { .. } | Notice::Exhausted { .. } => {}
             Notice::Delivered(item) => {
                 self.hold(item);
                 self.use_credit(item.consumer);
@@ -207,26 +218,31 @@ impl Link {
     }
 
     fn hold(&mut self, item: &Item) {
-        self.held.insert(item.offset, item.consumer);
+        if !item.is_copy {
+            self.held.insert(item.offset, item.consumer);
+        } else if let Some(browser) = self.subscription_of(item.consumer) {
+            browser.browses_from = item.offset.saturating_add(1);
+        }
         self.untaken_bytes += item.bytes;
     }
 
     /// The message may have been sent under an earlier credit, so the link never counts on more than the host has.
     fn use_credit(&mut self, consumer: ConsumerId) {
-        let found = self.subscriptions.iter_mut().find(|subscription| subscription.consumer == consumer);
-        if let Some(credit) = found.and_then(|subscription| subscription.credit.as_mut()) {
+        if let Some(credit) = self.subscription_of(consumer).and_then(|subscription| subscription.credit.as_mut()) {
             *credit = credit.saturating_sub(1);
         }
     }
 
     fn end_call(&mut self, is_granted: bool) -> Option<Call> {
-        match self.call? {
-            Call::Subscribe(subscription) if is_granted => self.subscriptions.push(subscription),
-            Call::Cancel { consumer } => self.unsubscribe(consumer),
+        let call = self.call.take()?;
+        match &call {
+            Call::Subscribe(subscription) if is_granted => self.subscriptions.push(subscription.clone()),
+            Call::Entrust { offsets } if is_granted => offsets.iter().for_each(|offset| _ = self.held.remove(offset)),
+            Call::Cancel { consumer } => self.unsubscribe(*consumer),
             Call::Leave {} => (self.subscriptions, self.held, self.void) = Default::default(),
             _ => {}
         }
-        self.call.take()
+        Some(call)
     }
 
     pub(super) fn unsubscribe(&mut self, consumer: ConsumerId) {

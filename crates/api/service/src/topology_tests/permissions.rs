@@ -156,7 +156,7 @@ fn a_user_whom_no_rule_allows_anything_gets_no_queue_and_sends_no_reply() {
             channel.select_transactions().unwrap();
             let message = Message { routing_key: "amq.rabbitmq.reply-to.1.0".into(), ..Message::default() };
             let consume = Consume { queue: "amq.rabbitmq.reply-to".into(), ..Consume::default() };
-            let published = channel.publish(Publish { message, is_mandatory: false, permits: Vec::new() }).await;
+            let published = channel.publish(Publish { message, ..Publish::default() }).await;
             (published, channel.consume(consume).await)
         };
         let (published, consumed) = reply().await;

@@ -24,9 +24,7 @@ pub fn leased(acquired: &Acquired) -> Answer {
 
 pub fn outcomes(outcomes: &[(AckToken, Outcome)]) -> Vec<(Token, queue::Outcome)> {
     let translate = |outcome: &Outcome| match outcome {
-        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) | Outcome::Vanished | Outcome::Cancel => {
-            queue::Outcome::Ack
-        }
+        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::Vanished | Outcome::Cancel => queue::Outcome::Ack,
         Outcome::Release | Outcome::Requeue | Outcome::Unsent | Outcome::Postpone { failure: None, .. } => {
             queue::Outcome::Release
         }

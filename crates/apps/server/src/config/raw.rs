@@ -230,7 +230,7 @@ options! {
         allow_insecure_network: bool = "false";
     }
     amqp: Amqp {
-        /// The address for RabbitMQ's clients (AMQP 0-9-1), as IP:PORT; port 0 chooses a free port. Empty: AMQP is off.
+        /// The address for RabbitMQ's clients (AMQP 0-9-1 and 1.0), as IP:PORT; port 0 chooses a free port. Empty: AMQP is off.
         /// "auto": port 5672 on 127.0.0.1, or with `amqp.allow_insecure_network` on the IP address of `grpc.listen`; if
         /// another program has that port, the node logs a warning and runs without AMQP.
         listen: Auto<String> = "\"auto\"";

@@ -76,7 +76,7 @@ async fn misplaced_and_unsupported_methods_are_refused() {
 #[tokio::test]
 async fn a_wrong_handshake_is_explained() {
     let fixture = Fixture::new().await;
-    for greeting in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"AMQP\x03\x01\0\0"] {
+    for greeting in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"AMQP\x01\x01\x08\0"] {
         let mut client = Client::connect(&fixture, &Tls::default()).await;
         client.write(greeting).await;
         assert_eq!(client.rest().await, PROTOCOL_HEADER);

@@ -1,6 +1,7 @@
 //! The few things that the promises ask of a client, in terms that all fronts share.
 
 pub(super) mod amqp;
+pub(super) mod amqp10;
 pub(super) mod grpc;
 pub(super) mod http;
 pub(super) mod in_turn;

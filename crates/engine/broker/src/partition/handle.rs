@@ -185,6 +185,16 @@ impl PartitionHandle {
         self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted(), bucket_wait).await
     }
 
+    /// Does the same without the records of open and aborted transactions, for offsets that no queue has scanned.
+    pub async fn committed_records_within(
+        &self,
+        requested: &[Offset],
+        bytes_max: usize,
+        bucket_wait: Duration,
+    ) -> Result<(Vec<Record>, usize), RecordsError> {
+        self.reader.records_within(requested, bytes_max, false, bucket_wait).await
+    }
+
     /// Returns the stored batches from a leased message on, whatever its transaction is. Does not wait for the bucket.
     pub async fn leased_batches(&self, from: Offset, bytes_max: usize) -> Result<Vec<bytes::Bytes>, ReadError> {
         match self.reader.read_messages(from, bytes_max, true, Duration::ZERO).await {

@@ -1,7 +1,7 @@
 //! The handle through which the service uses the queues of a partition.
 
 use highwater_groups::queue::{
-    Acquired, Answer, Command, Context, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig, QueuesImage,
+    Acquired, Answer, Command, Context, GroupId, LeaseTable, MessageResult, Queue, QueueConfig, QueuesImage,
     TenantChange, Terms, WorkerId,
 };
 use highwater_groups::transaction::{QueueAck, Transaction};
@@ -72,20 +72,51 @@ impl QueueHandle {
         Err(QueueError::NotLeader { leader })
     }
 
-    /// Tries the ack on which a transaction depends, and returns whether this call or an earlier one succeeded. A `false`
-    /// is final too, because a lease that has ended never comes back.
-    pub(crate) async fn ack_in(&self, transaction: Transaction, ack: QueueAck) -> Result<bool, QueueError> {
+    /// Tries the acks on which a transaction depends, and returns whether this call or an earlier one succeeded. A `false`
+    /// is final too, because a lease that has ended never comes back. Acks that do not decide are only reserved.
+    pub(crate) async fn ack_in(&self, of: &Transaction, ack: QueueAck, decides: bool) -> Result<bool, QueueError> {
         let term = self.replica.leadership().borrow().term;
-        let outcomes = vec![(ack.token, Outcome::AckIn(Box::new(transaction.clone())))];
-        match self.ask(&ack.group, Command::Settle { worker: ack.worker, outcomes }).await {
-            Ok(_) | Err(QueueError::UnknownGroup { .. }) => {}
-            Err(error) => return Err(error),
-        }
-        if self.image.lock().has_ack_of(&transaction) {
+        let tokens = ack.tokens();
+        let transaction = Box::new(of.clone());
+        let command = if decides {
+            Command::AckIn { worker: ack.worker, tokens, transaction }
+        } else {
+            Command::Reserve { worker: ack.worker, tokens, transaction }
+        };
+        self.ask_if_it_exists(&ack.group, command).await?;
+        let is_reserved = |image: &QueuesImage| image.queue(&ack.group).is_some_and(|it| it.reserved_by(of).is_some());
+        if self.with_image(|image| if decides { image.has_ack_of(of) } else { is_reserved(image) }) {
             return Ok(true);
         }
         confirm_term(&self.replica, term).await?;
         Ok(false)
+    }
+
+    /// Tells a queue group the outcome of a transaction that may have reserved messages.
+    pub(crate) async fn end_reservation(
+        &self,
+        group: &GroupId,
+        transaction: Transaction,
+        is_commit: bool,
+    ) -> Result<(), QueueError> {
+        let term = self.replica.leadership().borrow().term;
+        self.ask_if_it_exists(group, Command::EndReservation { transaction: Box::new(transaction), is_commit }).await?;
+        // A deposed leader may not know the reservation.
+        Ok(confirm_term(&self.replica, term).await?)
+    }
+
+    /// Returns the transactions that have reserved messages, each with their queue group.
+    pub(crate) fn reservations(&self) -> Vec<(GroupId, Transaction)> {
+        let image = self.image.lock();
+        let all = image.queues().flat_map(|(group, queue)| queue.reservations().map(move |(by, _)| (group, by)));
+        all.map(|(group, transaction)| (group.clone(), transaction.clone())).collect()
+    }
+
+    async fn ask_if_it_exists(&self, group: &GroupId, command: Command) -> Result<(), QueueError> {
+        match self.ask(group, command).await {
+            Ok(_) | Err(QueueError::UnknownGroup { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Sends a command to a queue group, and waits for the answer.

@@ -61,7 +61,7 @@ pub(super) fn tenant_of(record: &RecordView<'_>, name: &TenantHeader) -> Tenant 
 
 /// What a scan needs to know about its queue group.
 #[derive(Clone, Debug)]
-pub(super) struct ScannedGroup {
+pub struct ScannedGroup {
     pub(super) topic: Arc<str>,
     pub(super) group: GroupId,
     /// The time to live of messages without one, in milliseconds.
@@ -72,13 +72,13 @@ pub(super) struct ScannedGroup {
 }
 
 impl ScannedGroup {
-    pub(super) fn new(topic: Arc<str>, group: GroupId, config: &QueueConfig) -> Self {
+    pub fn new(topic: Arc<str>, group: GroupId, config: &QueueConfig) -> Self {
         let QueueConfig { ttl_ms, ttl_from, tenant_header, .. } = *config;
         Self { topic, group, ttl_ms, ttl_from, reads_uncommitted: config.reads_uncommitted(), tenant_header }
     }
 
     /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
-    pub(super) fn message_of(&self, record: &RecordView<'_>) -> Option<Message> {
+    pub fn message_of(&self, record: &RecordView<'_>) -> Option<Message> {
         let mut message = is_view_for(record, &self.topic, &self.group).then(|| message_of_view(record))?;
         if !self.tenant_header.is_default() {
             message.tenant = tenant_of(record, &self.tenant_header);

@@ -17,6 +17,8 @@ impl Record for QueueRecord {
             | Change::Dropped { ranges, .. }
             | Change::Copied { ranges, .. }
             | Change::Replayed { ranges, .. }
+            | Change::Reserved { ranges, .. }
+            | Change::Unreserved { ranges, .. }
             | Change::Redriven { ranges, .. } => ranges.len() * 8,
             Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),
@@ -32,6 +34,7 @@ impl Record for QueueRecord {
                 notes.iter().map(|(key, value)| 8 + key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
             }
             Change::TenantsLimited { changes } => changes.iter().map(|change| HEAD + change.tenant.len()).sum(),
+            Change::Annotated { annotations, .. } => HEAD + annotations.len(),
             Change::Replaced { replacements } => replacements.len() * 24,
             Change::Configured { .. }
             | Change::Marked { .. }

@@ -1,9 +1,9 @@
-//! Carries out what a coordinator has decided: asks the queue, or writes the markers. Tries until it succeeds.
+//! Carries out what a coordinator has decided: asks the queues, or writes the markers. Tries until it succeeds.
 
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use highwater_groups::transaction::{Command, Phase, Status};
+use highwater_groups::transaction::{Command, Phase, QueueAck, Status};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::{ConfirmRevision, ControlRequest};
@@ -22,15 +22,32 @@ impl Transactions {
     pub(crate) async fn complete(self, status: Arc<Status>) -> Command {
         let transaction = status.transaction.clone();
         if let Phase::Acking(ack) = &status.phase {
-            let reply = self.insist(ack.at, Call::Ack { transaction: transaction.clone(), ack: ack.clone() }).await;
-            return Command::Acked { transaction, is_taken: matches!(reply, Some(Reply::Acked { is_taken: true })) };
+            let is_taken = self.take_acks(&status, ack).await;
+            return Command::Acked { transaction, is_taken };
         }
         let is_commit = status.phase == Phase::Ending { is_commit: true };
-        let (this, call) = (&self, &Call::Mark { transaction: transaction.clone(), is_commit });
-        let participants = status.participants.clone().into_iter().skip(is_planted(Bug::MarkerLost).into());
-        let mark = |at| async move { drop(this.insist(at, call.clone()).await) };
-        stream::iter(participants).for_each_concurrent(MARKERS_MAX, mark).await;
+        let participants = status.participants.iter().skip(is_planted(Bug::MarkerLost).into());
+        let markers = participants.map(|at| (*at, Call::Mark { transaction: transaction.clone(), is_commit }));
+        let ends = status.reserved.iter().map(|ack| {
+            (ack.at, Call::EndReservation { transaction: transaction.clone(), group: ack.group.clone(), is_commit })
+        });
+        self.insist_on_all(markers.chain(ends).collect()).await;
         Command::Marked(transaction)
+    }
+
+    /// Returns whether all queues have taken their acks. Each that reserves is asked, whatever the others answer, so that the
+    /// late call of an earlier coordinator finds its leases ended.
+    async fn take_acks(&self, status: &Status, deciding: &QueueAck) -> bool {
+        let transaction = || status.transaction.clone();
+        let is_taken = |reply: &Option<Reply>| matches!(reply, Some(Reply::Acked { is_taken: true }));
+        let reserve = |ack: &QueueAck| (ack.at, Call::Reserve { transaction: transaction(), ack: ack.clone() });
+        let reserved = self.insist_on_all(status.reserved.iter().map(reserve).collect()).await;
+        let decide = Call::Ack { transaction: transaction(), ack: deciding.clone() };
+        reserved.iter().all(is_taken) && is_taken(&self.insist(deciding.at, decide).await)
+    }
+
+    async fn insist_on_all(&self, calls: Vec<(TopicPartition, Call)>) -> Vec<Option<Reply>> {
+        stream::iter(calls).map(|(at, call)| self.insist(at, call)).buffer_unordered(MARKERS_MAX).collect().await
     }
 
     /// Repeats a call until it is answered. Returns `None` if the topic was deleted.

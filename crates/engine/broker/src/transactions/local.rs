@@ -7,6 +7,7 @@ use highwater_types::{ErrorCode, TopicPartition};
 use super::{Call, CallError, Reply, Transactions};
 use crate::coordinator::CoordinatorError;
 use crate::partition::Position;
+use crate::queues::QueueError;
 use crate::router::Open;
 
 impl Transactions {
@@ -47,8 +48,14 @@ impl Transactions {
                 ended.map(|()| Reply::Marked).map_err(|error| CallError::new(error.code(), error))
             }
             (Open::Partition(partition), Call::Ack { transaction, ack }) => {
-                let is_taken = partition.queues().ack_in(transaction, ack).await;
-                is_taken.map(|is_taken| Reply::Acked { is_taken }).map_err(|error| CallError::new(error.code(), error))
+                Ok(Reply::Acked { is_taken: partition.queues().ack_in(&transaction, ack, true).await? })
+            }
+            (Open::Partition(partition), Call::Reserve { transaction, ack }) => {
+                Ok(Reply::Acked { is_taken: partition.queues().ack_in(&transaction, ack, false).await? })
+            }
+            (Open::Partition(partition), Call::EndReservation { transaction, group, is_commit }) => {
+                partition.queues().end_reservation(&group, transaction, is_commit).await?;
+                Ok(Reply::Marked)
             }
             (_, call) => Err(CallError::unexpected(&call)),
         }
@@ -57,6 +64,12 @@ impl Transactions {
 
 impl From<CoordinatorError> for CallError {
     fn from(error: CoordinatorError) -> Self {
+        Self::new(error.code(), error)
+    }
+}
+
+impl From<QueueError> for CallError {
+    fn from(error: QueueError) -> Self {
         Self::new(error.code(), error)
     }
 }

@@ -7,11 +7,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_groups::queue::GroupId;
 use highwater_groups::transaction::{Answer, Command, Transaction};
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::{Call, Transactions};
 use crate::pace::{Pace, VISITS_PER_CHECK};
+use crate::partition::PartitionHandle;
 
 impl Transactions {
     /// Asks, after each pause, about the transactions that were open before it too.
@@ -23,25 +25,36 @@ impl Transactions {
                 continue;
             }
             let open = self.open_here();
-            for (at, transaction) in open.intersection(&before).cloned() {
+            for (at, group, transaction) in open.intersection(&before).cloned() {
                 if self.is_over(&transaction).await {
-                    let _tried_again = self.answer(at, Call::Mark { transaction, is_commit: false }).await;
+                    let abort = match group {
+                        Some(group) => Call::EndReservation { transaction, group, is_commit: false },
+                        None => Call::Mark { transaction, is_commit: false },
+                    };
+                    let _tried_again = self.answer(at, abort).await;
                 }
             }
             before = open;
         }
     }
 
-    fn open_here(&self) -> BTreeSet<(TopicPartition, Transaction)> {
+    /// A queue group stands for the messages that the transaction has reserved in it.
+    fn open_here(&self) -> BTreeSet<(TopicPartition, Option<GroupId>, Transaction)> {
         let mut open = BTreeSet::new();
-        for (at, partition) in self.router.open_partitions_where(|_, handle| !handle.open_transactions().is_empty()) {
+        let has_some = |handle: &PartitionHandle| {
+            !handle.open_transactions().is_empty() || !handle.queues().reservations().is_empty()
+        };
+        for (at, partition) in self.router.open_partitions_where(|_, handle| has_some(handle)) {
             if partition.leadership().serves_writes {
-                open.extend(partition.open_transactions().into_iter().map(|transaction| (at, transaction)));
+                open.extend(partition.open_transactions().into_iter().map(|transaction| (at, None, transaction)));
+                open.extend(partition.queues().reservations().into_iter().map(|(group, by)| (at, Some(group), by)));
             }
         }
         for (at, coordinator) in self.router.open_coordinators() {
             if coordinator.leadership().borrow().serves_writes {
-                open.extend(coordinator.image().pending_transactions().map(|transaction| (at, transaction.clone())));
+                open.extend(
+                    coordinator.image().pending_transactions().map(|transaction| (at, None, transaction.clone())),
+                );
             }
         }
         open

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use highwater_amqp_wire::{Exception, Method};
 use highwater_routing::message::Message;
 use highwater_runtime::admission::BytePermit;
-use highwater_service::messaging::{Channel, Delivery, Event};
+use highwater_service::messaging::{Channel, Confirmed, Delivery, Event};
 
 use super::{Task, keeping_up};
 use crate::outbox::Outbox;
@@ -14,7 +14,7 @@ use crate::outbox::Outbox;
 const NO_ROUTE: u16 = 312;
 
 /// Waits until the client can take an event, and there is one. Cancel-safe.
-pub(super) async fn next_event(channel: &mut Channel, outbox: &Outbox) -> Event {
+pub(crate) async fn next_event(channel: &mut Channel, outbox: &Outbox) -> Event {
     keeping_up(channel, outbox.room()).await;
     if outbox.is_ending() {
         // A message for a consumer without acks would be lost.
@@ -27,7 +27,7 @@ impl Task {
     /// Sends `first`, and the events that are ready as far as there is room.
     pub(super) fn send_events(&mut self, first: Option<Event>) -> Result<(), Exception> {
         first.map_or(Ok(()), |event| self.send_event(event))?;
-        while self.link.outbox.takes_deliveries()
+        while self.shared.outbox.takes_deliveries()
             && let Some(event) = self.channel.try_event()
         {
             self.send_event(event)?;
@@ -37,7 +37,7 @@ impl Task {
 
     /// Sends all events that are ready, because they have to precede an answer.
     pub(super) async fn flush_events(&mut self) -> Result<(), Exception> {
-        while !self.link.outbox.is_ending()
+        while !self.shared.outbox.is_ending()
             && let Some(event) = self.channel.try_event()
         {
             self.send_event(event)?;
@@ -48,7 +48,7 @@ impl Task {
 
     fn send_event(&self, event: Event) -> Result<(), Exception> {
         match event {
-            Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered, message, permit } } => {
+            Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered, message, permit, .. } } => {
                 self.send_message(&message, permit, |exchange, key| Method::BasicDeliver {
                     consumer,
                     tag,
@@ -57,9 +57,9 @@ impl Task {
                     key,
                 });
             }
-            Event::Confirm { sequence: tag, is_multiple, is_stored } => self.send(&match is_stored {
-                true => Method::BasicAck { tag, is_multiple },
-                false => Method::BasicNack { tag, is_multiple, requeue: false },
+            Event::Confirm { sequence: tag, is_multiple, outcome } => self.send(&match outcome {
+                Confirmed::Stored | Confirmed::Unrouted => Method::BasicAck { tag, is_multiple },
+                Confirmed::Refused(_) => Method::BasicNack { tag, is_multiple, requeue: false },
             }),
             Event::Return(message) => {
                 let text = "NO_ROUTE".to_owned();
@@ -70,17 +70,17 @@ impl Task {
                     key,
                 });
             }
-            Event::Cancelled(consumer) | Event::TimedOut(consumer, _) if self.link.terms.hears_cancel => {
+            Event::Cancelled(consumer) | Event::TimedOut(consumer, _) if self.shared.terms.hears_cancel => {
                 self.send(&Method::BasicCancel { consumer, no_wait: true })
             }
-            Event::Cancelled(_) => {}
+            Event::Cancelled(_) | Event::Drained(_) => {}
             Event::Failed(refusal) | Event::TimedOut(_, refusal) => return Err(refusal.into()),
         }
         Ok(())
     }
 
     pub(super) fn send(&self, method: &Method) {
-        self.link.outbox.send(self.number, method);
+        self.shared.outbox.send(self.number, method);
     }
 
     /// Sends a message after a method, which is made from its exchange and its routing key.
@@ -90,10 +90,12 @@ impl Task {
         permit: Option<BytePermit>,
         method: impl FnOnce(Arc<str>, Arc<str>) -> Method,
     ) {
+        let converted = message.to_amqp091();
+        let message = converted.as_ref().unwrap_or(message);
         let method = method(Arc::clone(&message.exchange), Arc::clone(&message.routing_key));
-        self.link.outbox.add_holding(permit, |frames| {
+        self.shared.outbox.add_holding(permit, |frames| {
             frames.method(self.number, &method);
-            frames.content(self.number, message, self.link.terms.frame_max);
+            frames.content(self.number, message, self.shared.terms.frame_max);
         });
     }
 }

@@ -4,7 +4,7 @@ use highwater_amqp_wire::{Code, Exception, Method};
 use highwater_service::messaging::{Consume, Delivery, Settlement};
 
 use super::{Task, count};
-use crate::link::abandoned;
+use crate::shared::abandoned;
 
 /// The answer to a method, unless the client wants none.
 pub(super) type Reply = Result<Option<Method>, Exception>;
@@ -78,7 +78,7 @@ impl Task {
                 tokio::select! {
                     biased;
                     committed = self.channel.commit() => committed?,
-                    () = self.link.until_abandoned() => return Err(abandoned()),
+                    () = self.shared.until_abandoned() => return Err(abandoned()),
                 }
                 self.flush_events().await?;
                 Method::TxCommitOk
@@ -94,12 +94,18 @@ impl Task {
     async fn consumer_method(&mut self, method: Method) -> Reply {
         match method {
             // Nobody would receive the messages.
-            Method::BasicConsume { .. } | Method::BasicGet { .. } if self.link.outbox.is_ending() => Ok(None),
+            Method::BasicConsume { .. } | Method::BasicGet { .. } if self.shared.outbox.is_ending() => Ok(None),
             // As in RabbitMQ, `no_local` has no effect. Programs set it and expect their own messages all the same.
             Method::BasicConsume { queue, consumer: tag, no_local: _, no_ack, is_exclusive, no_wait, arguments } => {
                 self.charge_request().await?;
-                let consume =
-                    Consume { queue: self.queue_or_last(queue)?, tag, needs_ack: !no_ack, is_exclusive, arguments };
+                let consume = Consume {
+                    queue: self.queue_or_last(queue)?,
+                    tag,
+                    needs_ack: !no_ack,
+                    is_exclusive,
+                    arguments,
+                    link: None,
+                };
                 reply(no_wait, Method::BasicConsumeOk { consumer: self.channel.consume(consume).await? })
             }
             Method::BasicCancel { consumer, no_wait } => {
@@ -113,7 +119,7 @@ impl Task {
                 let Some((delivery, left)) = self.channel.get(&queue, !no_ack).await? else {
                     return Ok(Some(Method::BasicGetEmpty));
                 };
-                let (Delivery { tag, is_redelivered, message, permit }, messages) = (delivery, count(left));
+                let (Delivery { tag, is_redelivered, message, permit, .. }, messages) = (delivery, count(left));
                 self.send_message(&message, permit, |exchange, key| Method::BasicGetOk {
                     tag,
                     is_redelivered,

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::events::next_event;
 use super::{Command, Queued, Received, Task};
 use crate::limits::BLOCKED_AFTER;
-use crate::link::abandoned;
+use crate::shared::abandoned;
 
 /// The interval at which a publisher that a queue holds back checks whether that has ended, or its client has left.
 const HELD_BACK_PAUSE: Duration = Duration::from_millis(100);
@@ -30,13 +30,13 @@ impl Task {
         let pause = self.channel.prepay(&received.message);
         // Only the client can end a transaction, so the service limits those by itself.
         let bytes = if self.is_transactional { 0 } else { received.message.size() + self.channel.owed_bytes() };
-        let permits = match self.link.try_admit(bytes).filter(|_| pause.is_none()) {
+        let permits = match self.shared.try_admit(bytes).filter(|_| pause.is_none()) {
             Some(permits) => permits,
             None => Box::pin(self.wait_for_admission(pause, bytes)).await?,
         };
         let Received { message, is_mandatory, memory } = *received;
         drop(memory);
-        self.channel.publish(Publish { message, is_mandatory, permits }).await?;
+        self.channel.publish(Publish { message, is_mandatory, permits, deliver_at: None }).await?;
         if is_mandatory { self.send_events(None) } else { Ok(()) }
     }
 
@@ -47,9 +47,9 @@ impl Task {
             if self.inbox.queue.is_closed() {
                 // The channel closes after its messages, but other consumers must not wait so long for those that it has.
                 self.channel.stop_consuming().await;
-            } else if self.link.outbox.is_ending() {
+            } else if self.shared.outbox.is_ending() {
                 // A write has failed. With a full backlog, nothing reads the socket and would notice its end.
-                self.link.fail(abandoned());
+                self.shared.fail(abandoned());
             }
         }
         Ok(())
@@ -61,7 +61,7 @@ impl Task {
         mut pause: Option<BoxFuture<'static, ()>>,
         bytes: usize,
     ) -> Result<Vec<BytePermit>, Exception> {
-        let link = Arc::clone(&self.link);
+        let shared = Arc::clone(&self.shared);
         let is_throttled = pause.is_some();
         let mut blocked = None;
         loop {
@@ -70,13 +70,13 @@ impl Task {
                     pause.await;
                 }
                 pause = None;
-                link.admit(bytes).await
+                shared.admit(bytes).await
             });
             while !self.channel.is_held_back() {
                 let step = timeout(BLOCKED_AFTER, &mut admission);
                 match self.serve_until(step, is_throttled || blocked.is_some()).await? {
                     Ok(permits) => return permits,
-                    Err(_late) => _ = blocked.get_or_insert_with(|| link.block()),
+                    Err(_late) => _ = blocked.get_or_insert_with(|| shared.block()),
                 }
             }
             // It must not keep its place in the line for permits meanwhile.
@@ -99,7 +99,7 @@ impl Task {
                     Command::Method(method) if self.try_settle(method)? => {}
                     _ => self.inbox.overtaken.push_back(queued),
                 },
-                event = next_event(&mut self.channel, &self.link.outbox) => self.send_events(Some(event))?,
+                event = next_event(&mut self.channel, &self.shared.outbox) => self.send_events(Some(event))?,
             }
         }
     }

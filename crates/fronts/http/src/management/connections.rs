@@ -34,11 +34,13 @@ fn host_and_port(address: &str) -> (Option<String>, Option<u16>) {
 fn shown(it: &v1::AmqpConnection) -> Value {
     let ((peer_host, peer_port), (host, port)) = (host_and_port(&it.address), host_and_port(&it.local_address));
     let state = if it.blocked_by.is_some() { "blocked" } else { "running" };
+    let protocol = if it.container.is_some() { "AMQP 1-0" } else { "AMQP 0-9-1" };
     json!({
         "name": name_of(it), "node": node_name(it.node), "vhost": it.vhost, "user": user_of(it), "state": state,
-        "type": "network", "protocol": "AMQP 0-9-1", "ssl": it.encrypted, "peer_host": peer_host, "peer_port": peer_port,
+        "type": "network", "protocol": protocol, "ssl": it.encrypted, "peer_host": peer_host, "peer_port": peer_port,
         "host": host, "port": port,
         "channels": it.channels, "connected_at": it.connected_at_ms, "user_provided_name": it.name,
+        "container_id": it.container,
         "client_properties": {"product": it.product, "connection_name": it.name},
     })
 }

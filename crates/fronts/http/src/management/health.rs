@@ -54,7 +54,7 @@ pub(super) async fn port(request: &Request, port: &str) -> Result<Response> {
 pub(super) async fn protocols(request: &Request, names: &str) -> Result<Response> {
     let served: Vec<&str> = listeners(request).iter().map(protocol_of).collect();
     let usual = |name: &str| match name.to_ascii_lowercase().as_str() {
-        "amqp091" | "amqp0.9.1" | "amqp0-9-1" | "amqp0_9_1" => "amqp".to_owned(),
+        "amqp091" | "amqp0.9.1" | "amqp0-9-1" | "amqp0_9_1" | "amqp10" | "amqp1.0" | "amqp1_0" => "amqp".to_owned(),
         "amqps" => "amqp/ssl".to_owned(),
         other => other.to_owned(),
     };

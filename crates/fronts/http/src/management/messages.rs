@@ -3,7 +3,7 @@
 use axum::response::Response;
 use highwater_definitions::message_json;
 use highwater_service::ApiError;
-use highwater_service::messaging::{Channel, Event, Peer, Publish};
+use highwater_service::messaging::{Channel, Confirmed, Event, Peer, Publish};
 use highwater_types::ErrorCode;
 use highwater_web::problem::{Problem, Result};
 use serde_json::{Value, json};
@@ -24,10 +24,10 @@ pub(super) async fn publish(request: &Request, vhost: &str, exchange: &str) -> R
     let message = request.fields()?.message(exchanges::name_of(exchange))?;
     channel.select_confirms()?;
     // The body of the request holds the permit.
-    channel.publish(Publish { message, is_mandatory: true, permits: Vec::new() }).await?;
+    channel.publish(Publish { message, is_mandatory: true, ..Publish::default() }).await?;
     match channel.next_event().await {
         Event::Return(_) => Ok(reply(json!({"routed": false}))),
-        Event::Confirm { is_stored: true, .. } => Ok(reply(json!({"routed": true}))),
+        Event::Confirm { outcome: Confirmed::Stored | Confirmed::Unrouted, .. } => Ok(reply(json!({"routed": true}))),
         Event::Failed(refusal) => Err(ApiError::new(ErrorCode::OutcomeUnknown, refusal.text).into()),
         _ => Err(Problem::invalid("Unable to publish message. Check queue limits. Other queues may have stored it.")),
     }

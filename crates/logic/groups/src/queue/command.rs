@@ -11,6 +11,7 @@ use super::entry::DeathCause;
 use super::entry::TrimCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::image::Mark;
+use super::message::Message;
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
 use super::supply::Supply;
@@ -69,6 +70,37 @@ pub enum Command {
         /// The most messages to lease.
         max: usize,
         terms: Terms,
+    },
+    /// Asks for those of some messages that are deliverable, in this order, whether they are scanned or not.
+    AcquireAmong {
+        worker: WorkerId,
+        max: usize,
+        terms: Terms,
+        messages: Vec<Message>,
+    },
+    /// Takes the acks of a transaction, all or none. [`QueuesImage::has_ack_of`](super::QueuesImage::has_ack_of) then tells
+    /// which.
+    AckIn {
+        worker: WorkerId,
+        tokens: Vec<AckToken>,
+        transaction: Box<Transaction>,
+    },
+    /// Does the same for acks that do not decide their transaction: nobody gets their messages until it ends. Needs feature
+    /// level 29, as do the next two.
+    Reserve {
+        worker: WorkerId,
+        tokens: Vec<AckToken>,
+        transaction: Box<Transaction>,
+    },
+    /// Acks the messages that a transaction has reserved, or makes them deliverable again.
+    EndReservation {
+        transaction: Box<Transaction>,
+        is_commit: bool,
+    },
+    /// Replaces what consumers have noted about a leased message, in an encoding that the caller chooses.
+    Annotate {
+        offset: Offset,
+        annotations: Bytes,
     },
     Assignment(Box<Assignment>),
     /// Drops messages whose records are erased, also if workers have them.
@@ -206,8 +238,6 @@ pub enum Outcome {
     Ack,
     /// The message is done, and this is kept beside it.
     AckWithResult(Box<MessageResult>),
-    /// The message is done, and that commits a transaction.
-    AckIn(Box<Transaction>),
     /// The message goes back without counting as a failed attempt. A message that is released repeatedly backs off, see
     /// [`Backoff::after_releases_ms`](super::Backoff::after_releases_ms).
     Release,
@@ -261,6 +291,8 @@ pub struct Lease {
     pub is_inherited: bool,
     /// `true` if the message was finished before, and an operator has replayed it.
     pub is_replayed: bool,
+    /// `true` if a consumer has annotated the message.
+    pub is_annotated: bool,
     /// The time at which the lease expires.
     pub deadline: Moment,
     /// The start of the first attempt on the message, if the terms ask for it.
@@ -340,7 +372,7 @@ pub enum Answer {
     SettleRanges(Result<(), (Offset, SettleError)>),
     /// To [`Command::Remove`], in the order of the tokens.
     Remove(Vec<Result<(), MoveError>>),
-    /// To [`Command::Reschedule`] and [`Command::Cancel`].
+    /// To [`Command::Reschedule`], [`Command::Cancel`] and [`Command::Annotate`].
     Move(Result<(), MoveError>),
     /// To [`Command::Redrive`], [`Command::DropDead`] and [`Command::Discard`].
     Dead(Result<Moved, TooLarge>),

@@ -1,5 +1,6 @@
 //! Entries: the state of a message that was not simply acked, with its failed attempts.
 
+use bytes::Bytes;
 use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value, malformed};
 use highwater_types::{Timestamp, codes, message};
 
@@ -141,14 +142,16 @@ pub struct Entry {
     pub is_replayed: bool,
     /// The newest attempts, across redrives.
     pub journal: Vec<Attempt>,
+    /// What consumers have noted about the message.
+    pub annotations: Option<Box<Bytes>>,
 }
 
 // Field 1 is the offset: see `Entries`.
-message! { Entry { attempts = 2, state, journal = 5, is_redriven = 6, is_replayed = 7 } }
+message! { Entry { attempts = 2, state, journal = 5, is_redriven = 6, is_replayed = 7, annotations = 8 } }
 
 impl Entry {
     pub(super) const fn new(state: EntryState) -> Self {
-        Self { attempts: 0, state, is_redriven: false, is_replayed: false, journal: Vec::new() }
+        Self { attempts: 0, state, is_redriven: false, is_replayed: false, journal: Vec::new(), annotations: None }
     }
 
     /// Returns whether the message is dead.
@@ -159,7 +162,8 @@ impl Entry {
     /// Returns the memory that the entry takes.
     pub(super) fn bytes(&self) -> usize {
         let of_attempt = |it: &Attempt| ATTEMPT_BYTES + it.worker.as_str().len() + it.reason.as_str().len();
-        ENTRY_BYTES + self.journal.iter().map(of_attempt).sum::<usize>()
+        let annotations = self.annotations.as_ref().map_or(0, |annotations| ENTRY_BYTES + annotations.len());
+        ENTRY_BYTES + annotations + self.journal.iter().map(of_attempt).sum::<usize>()
     }
 
     /// Returns the number of the next attempt.

@@ -25,6 +25,7 @@ mod memory;
 mod partition;
 mod reopen;
 mod replacements;
+mod reservations;
 mod retained;
 mod saved_in_log;
 mod snapshot;
@@ -56,6 +57,7 @@ use deleted::Deleted;
 use endings::Endings;
 use entries::Entries;
 use replacements::Replacements;
+use reservations::Reservation;
 use retained::Retained;
 
 /// The committed state of one queue: one queue group of one partition.
@@ -83,6 +85,7 @@ pub struct Queue {
     delivered_below: Offset,
     tenant_limits: Arc<BTreeMap<String, TenantLimits>>,
     replacements: Replacements,
+    reservations: BTreeMap<Transaction, Reservation>,
 }
 
 impl Queue {
@@ -271,6 +274,9 @@ impl Queue {
             Change::Marked { mark, rewinds } => self.move_to(*mark, *rewinds),
             Change::TenantsLimited { changes } => self.limit_tenants(changes),
             Change::Replaced { replacements } => self.add_replacements(replacements),
+            Change::Reserved { transaction, ranges } => self.reserve(transaction, ranges),
+            Change::Unreserved { transaction, .. } => drop(self.reservations.remove(transaction)),
+            Change::Annotated { offset, annotations, at } => self.annotate(*offset, annotations, *at),
             Change::Adopted { outline } => self.adopt(outline),
             Change::EntriesAdopted { entries } => self.adopt_entries(entries),
             Change::ResultKept { .. }
@@ -332,6 +338,18 @@ impl Queue {
                 attempt.into_iter().for_each(|attempt| entry.note(attempt));
             });
         }
+    }
+
+    fn annotate(&mut self, offset: Offset, annotations: &Bytes, at: Timestamp) {
+        if !self.is_done(offset) {
+            let state = self.entry(offset).map_or(EntryState::Retry(at), |entry| entry.state);
+            self.entries.set(offset, state, |entry| entry.annotations = Some(Box::new(annotations.clone())));
+        }
+    }
+
+    /// Returns the memory of the entries.
+    pub(super) const fn entries_bytes(&self) -> usize {
+        self.entries.bytes
     }
 
     fn redrive(&mut self, ranges: &[OffsetRange], at: Timestamp) {

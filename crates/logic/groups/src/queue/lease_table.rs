@@ -15,6 +15,7 @@
 //!   those of a [`Command::HandOver`].
 
 mod acquire;
+mod among;
 mod assign;
 mod assignments;
 mod attempts;
@@ -51,6 +52,7 @@ mod slots;
 mod step;
 mod tenants;
 mod throttle;
+mod transactions;
 mod transfer;
 mod workers;
 
@@ -66,6 +68,7 @@ use super::image::Queue;
 use super::ranges::RangeSet;
 use super::record::Change;
 use crate::consumer::ids::{GroupId, Moment, Ticket};
+use crate::transaction::Transaction;
 use attempts::FailedAttempts;
 use backlog::Backlog;
 use breaker::Breaker;
@@ -127,6 +130,10 @@ pub struct LeaseTable {
     absent: RangeSet,
     /// Messages without a slot, not scanned or dead, about which a record is in flight.
     locked: BTreeSet<Offset>,
+    /// The transactions whose reservations end with a record in flight.
+    unreserving: BTreeSet<Transaction>,
+    /// How often dead or finished messages have become deliverable again.
+    reopenings: u64,
     /// The number of messages leased since the last one that went first because of its age.
     leased_since_oldest: u32,
     /// The start of the first attempt on each message whose terms have asked for it.
@@ -168,7 +175,9 @@ impl LeaseTable {
             claimed_end: Offset::ZERO,
             rescans: RangeSet::default(),
             absent: RangeSet::default(),
-            locked: BTreeSet::new(),
+            locked: transactions::reserved_messages(queue),
+            unreserving: BTreeSet::new(),
+            reopenings: 0,
             leased_since_oldest: 0,
             first_attempts: BTreeMap::new(),
             backlog: Backlog::new(queue),
@@ -190,6 +199,20 @@ impl LeaseTable {
         self.is_deleted |= matches!(command, Command::Restart { .. } | Command::Delete);
         match command {
             Command::Acquire { worker, max, terms } => self.acquire(&mut step, ticket, &worker, max, &terms),
+            Command::AcquireAmong { worker, max, terms, messages } => {
+                let selected = self.select_among(&mut step, &worker, max, &messages);
+                self.lease_selected(&mut step, ticket, &worker, &terms, selected);
+            }
+            Command::AckIn { worker, tokens, transaction } => {
+                self.ack_in(&mut step, ticket, &worker, &tokens, *transaction)
+            }
+            Command::Reserve { worker, tokens, transaction } => {
+                self.reserve_for(&mut step, ticket, &worker, &tokens, *transaction);
+            }
+            Command::EndReservation { transaction, is_commit } => {
+                self.end_reservation(&mut step, ticket, *transaction, is_commit);
+            }
+            Command::Annotate { offset, annotations } => self.annotate(&mut step, ticket, offset, annotations),
             Command::Assignment(command) => self.decide_assignment(&mut step, ticket, *command),
             Command::DropErased { ranges } => {
                 operate::change(&mut step, ticket, Change::Dropped { cause: DropCause::Cancelled, ranges });

@@ -113,3 +113,8 @@ const _: () = assert!((REQUEST_RANGES_MAX + REQUEST_DEAD_MAX) * 32 < ENTRY_BYTES
 
 /// The most replaced messages of a queue whose successors are known.
 pub const REPLACEMENTS_MAX: usize = 10_000;
+
+/// The most bytes of the annotations of one message.
+pub const ANNOTATIONS_BYTES_MAX: usize = 8 << 10;
+/// A queue whose entries take this much memory takes no further annotations.
+pub const ANNOTATED_ENTRIES_BYTES_MAX: usize = 64 << 20;

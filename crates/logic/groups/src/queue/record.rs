@@ -163,8 +163,14 @@ pub enum Change {
     EntriesAdopted { entries: Vec<(Offset, Option<Entry>)> },
     /// Single tenants have other limits. Needs feature level 27.
     TenantsLimited { changes: Vec<TenantChange> },
-    /// Newer messages are the reason for cancellations in the same entry. Needs feature level 28.
+    /// Newer messages are the reason for cancellations, in the same entry or when a job returns. Needs feature level 28.
     Replaced { replacements: Vec<super::image::Replacement> },
+    /// The acks of these messages wait for the end of a transaction. Needs feature level 29, as do the next two.
+    Reserved { transaction: Transaction, ranges: Vec<OffsetRange> },
+    /// That transaction has ended. The ranges have those of its messages that are deliverable again.
+    Unreserved { transaction: Transaction, ranges: Vec<OffsetRange> },
+    /// Consumers have noted this about a message.
+    Annotated { offset: Offset, annotations: Bytes, at: Timestamp },
     /// The queue group is deleted.
     Deleted,
 }
@@ -198,6 +204,9 @@ oneof! {
         Compacted { below = 1, messages = 2 } = 27,
         TenantsLimited { changes = 1 } = 28,
         Replaced { replacements = 1 } = 29,
+        Reserved { transaction = 1, ranges = 2 with columns } = 30,
+        Unreserved { transaction = 1, ranges = 2 with columns } = 31,
+        Annotated { offset = 1, annotations = 2, at = 3 } = 32,
     }
 }
 
@@ -328,6 +337,11 @@ impl fmt::Display for QueueRecord {
             Change::EntriesAdopted { entries } => write!(f, "entries-adopted entries={}", entries.len()),
             Change::TenantsLimited { changes } => write!(f, "tenants-limited group={group} tenants={}", changes.len()),
             Change::Replaced { replacements } => write!(f, "replaced group={group} messages={}", replacements.len()),
+            Change::Reserved { transaction, ranges } => {
+                write!(f, "reserved group={group} {transaction}{}", Words(ranges))
+            }
+            Change::Unreserved { transaction, .. } => write!(f, "unreserved group={group} {transaction}"),
+            Change::Annotated { offset, .. } => write!(f, "annotated group={group} offset={offset}"),
             Change::Deleted => write!(f, "deleted group={group}"),
         }
     }

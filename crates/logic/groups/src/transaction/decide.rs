@@ -63,6 +63,17 @@ pub struct Ending {
     pub ack: Option<QueueAck>,
     /// An unused producer id, after [`Answer::NeedsProducerId`].
     pub spare: Option<ProducerId>,
+    /// The acks in further queues on which it depends. Needs feature level 29.
+    pub reserved: Vec<QueueAck>,
+    /// True if the answer has to wait until readers see the outcome.
+    pub awaits_markers: bool,
+}
+
+impl Ending {
+    /// Returns the end of a transaction that depends on no ack.
+    pub const fn new(producer: Producer, is_commit: bool, raises_epoch: bool) -> Self {
+        Self { producer, is_commit, raises_epoch, ack: None, spare: None, reserved: Vec::new(), awaits_markers: false }
+    }
 }
 
 /// The answer to a command.
@@ -85,7 +96,7 @@ oneof! {
         Marked(transaction) = 7,
     }
 }
-message! { Ending { producer = 1, is_commit = 2, raises_epoch = 3, ack = 4, spare = 5 } }
+message! { Ending { producer = 1, is_commit = 2, raises_epoch = 3, ack = 4, spare = 5, reserved = 6, awaits_markers = 7 } }
 oneof! { Answer { Done(status) = 1, NeedsProducerId {} = 2 } }
 
 /// The reason why a command was refused.
@@ -150,12 +161,15 @@ pub fn decide(id: &TransactionalId, known: Option<&Status>, command: &Command, n
         Command::Acked { transaction, is_taken } => {
             if status.transaction == *transaction && matches!(status.phase, Phase::Acking(_)) {
                 status.phase = Phase::Ending { is_commit: *is_taken };
+                status.reserved.iter_mut().for_each(|ack| ack.further = Vec::new());
             }
             Ok(())
         }
         Command::Marked(transaction) => {
             if let (Phase::Ending { is_commit }, true) = (&status.phase, status.transaction == *transaction) {
-                (status.phase, status.participants) = (Phase::Ended { is_commit: *is_commit }, Vec::new());
+                status.phase = Phase::Ended { is_commit: *is_commit };
+                status.participants = Vec::new();
+                status.reserved = Vec::new();
             }
             Ok(())
         }
@@ -185,6 +199,7 @@ fn first(id: &TransactionalId, command: &Command, began_at: Timestamp) -> Decisi
                 participants,
                 began_at,
                 creator,
+                reserved: Vec::new(),
             });
             Decision { status: Some(Arc::clone(&status)), answer: Ok(Answer::Done(status)) }
         }
@@ -239,7 +254,7 @@ impl Status {
             let is_repeat = raises_epoch && Some(producer) == self.previous;
             return match self.phase {
                 Phase::Acking(_) if is_repeat => Err(Refused(TransactionError::Concurrent)),
-                _ if is_repeat && has_outcome => Ok(()),
+                _ if is_repeat && has_outcome => self.answer_end(ending),
                 _ => Err(Refused(TransactionError::Fenced)),
             };
         }
@@ -254,8 +269,20 @@ impl Status {
         if raises_epoch {
             (self.producer, self.previous) = (self.successor(spare)?, Some(producer));
         }
+        if matches!(phase, Phase::Acking(_)) {
+            self.reserved.clone_from(&ending.reserved);
+        }
         self.phase = phase;
-        if matches!(self.phase, Phase::Acking(_)) { Err(Refused(TransactionError::Concurrent)) } else { Ok(()) }
+        self.answer_end(ending)
+    }
+
+    /// The coordinator decides a command again that has to wait, whenever the phase changes.
+    fn answer_end(&self, ending: &Ending) -> Result<(), Stop> {
+        match self.phase {
+            Phase::Acking(_) => Err(Refused(TransactionError::Concurrent)),
+            Phase::Ending { .. } if ending.awaits_markers => Err(Refused(TransactionError::Concurrent)),
+            _ => Ok(()),
+        }
     }
 
     /// Aborts the open transaction, and fences its producer. The `survivor` may ask for the new epoch.

@@ -37,7 +37,7 @@ impl Coordinator {
     }
 
     fn end(&mut self, producer: Producer, is_commit: bool, raises_epoch: bool) -> Result<Producer, TransactionError> {
-        self.run(|spare| Command::End(Ending { producer, is_commit, raises_epoch, ack: None, spare }))
+        self.run(|spare| Command::End(Ending { spare, ..Ending::new(producer, is_commit, raises_epoch) }))
     }
 
     fn mark(&mut self) {

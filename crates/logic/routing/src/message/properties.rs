@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::amqp10::Original;
 use crate::table::Table;
 use crate::table::encoding::{Field, Malformed, put_short, take_short};
 
@@ -62,11 +63,13 @@ macro_rules! properties {
             /// Whether a failover took the message over in an earlier queue. The other cluster may have moved and
             /// delivered it too. Clients cannot set this property.
             pub is_from_failover: bool,
+            /// The form in which a client of AMQP 1.0 has sent the message.
+            pub original: Option<Original>,
         }
 
         impl Properties {
             pub(super) fn heap_size(&self) -> usize {
-                0 $(+ self.$name.as_ref().map_or(0, Property::heap_size))*
+                self.original.as_ref().map_or(0, Original::size) $(+ self.$name.as_ref().map_or(0, Property::heap_size))*
             }
 
             fn put_with(&self, flags: u16, out: &mut Vec<u8>) {
@@ -89,6 +92,7 @@ macro_rules! properties {
                     $($name: if flags & 1 << $bit == 0 { None } else { Some(Property::read(rest)?) },)*
                     is_dead_lettered: false,
                     is_from_failover: false,
+                    original: None,
                 })
             }
         }
@@ -131,10 +135,17 @@ impl Properties {
         let dead_lettered = if self.is_dead_lettered { DEAD_LETTERED } else { 0 };
         let from_failover = if self.is_from_failover { FROM_FAILOVER } else { 0 };
         self.put_with(dead_lettered | from_failover, out);
+        if let Some(original) = &self.original {
+            original.put(out);
+        }
     }
 
     pub(super) fn from_stored(mut bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut properties = Self::from_all(bytes)?;
+        let mut rest = bytes;
+        let mut properties = Self::take(&mut rest)?;
+        if !rest.is_empty() {
+            properties.original = Some(Original::from_all(rest)?);
+        }
         let flags = u16::take(&mut bytes)?;
         properties.is_dead_lettered = flags & DEAD_LETTERED != 0;
         properties.is_from_failover = flags & FROM_FAILOVER != 0;

@@ -137,6 +137,7 @@ fn the_stored_form_of_messages_never_changes() {
         cluster_id: text("j"),
         is_dead_lettered: true,
         is_from_failover: false,
+        original: None,
     };
     let message = Message { properties, ..with_headers([]) };
     let headers: [(&str, &[u8]); 8] = [

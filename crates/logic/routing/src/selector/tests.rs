@@ -1,8 +1,11 @@
-//! Selectors in the form that RabbitMQ's JMS client gives them.
+//! Selectors in SQL, and in the form that RabbitMQ's JMS client gives them.
 
 use proptest::prelude::*;
 
+use highwater_types::Timestamp;
+
 use super::*;
+use crate::amqp10::tests::{converted, jms_message};
 
 fn read(text: &str) -> Result<Selector, String> {
     Selector::of(&Table::from([(ARGUMENT, text.into())]))
@@ -21,7 +24,7 @@ fn selects(text: &str) -> bool {
         ("price", Value::F32(2.5_f32.to_bits())),
         ("urgent", Value::Bool(true)),
     ]);
-    read(&(words.collect::<String>() + ".")).unwrap().matches(Some(&headers))
+    read(&(words.collect::<String>() + ".")).unwrap().matches(&Subject::new(Some(&headers), None))
 }
 
 #[test]
@@ -75,9 +78,69 @@ fn depth_and_time_are_bounded() {
     assert!(like(&format!("%{}%", "a_".repeat(65))).unwrap_err().contains("130 passes"));
     // Backtracking would not end.
     let headers = Table::from([("a", "a".repeat(100_000).as_str().into())]);
-    assert!(!like(&format!("{}b", "%a".repeat(1_000))).unwrap().matches(Some(&headers)));
+    assert!(!like(&format!("{}b", "%a".repeat(1_000))).unwrap().matches(&Subject::new(Some(&headers), None)));
     let negated = format!("{{'{}null',1}}", "not_".repeat(4_000));
     assert!(read(&negated).is_err());
+}
+
+fn sql_selects(text: &str, dialect: Dialect) -> bool {
+    let properties = converted(&jms_message()).properties;
+    Selector::parse(text, dialect).unwrap().matches(&Subject::of(&properties, Timestamp::from_ms(9_000)))
+}
+
+#[test]
+fn jms_selectors_read_properties_and_header_fields() {
+    for text in [
+        "n * 2 + 1 = 15 AND -n < 0",
+        "n between 7 and 7.5 and not n > 7",
+        "s IN ('x', 'it''s_1') AND s NOT IN ('x')",
+        "s LIKE 'i%!__' ESCAPE '!'",
+        "absent IS NULL AND n IS NOT NULL",
+        "absent = 1 OR ok",
+        "n = 0x7L AND n = 07 AND n = .7e1 AND 010 = 8",
+        r#""n" = 7"#,
+        "JMSType = 'order' AND JMSPriority = 4 AND JMSDeliveryMode = 'PERSISTENT'",
+        "JMSMessageID = 'ID:AMQP_ULONG:7' AND JMSCorrelationID = 'r1' AND JMSXGroupID = 'g'",
+        "JMSTimestamp = 5001 AND JMSExpiration = 0",
+    ] {
+        assert!(sql_selects(text, Dialect::Jms), "{text}");
+    }
+    for text in ["NOT (absent = 1)", "n = '7'", "s LIKE 'I%'", "absent NOT IN ('x')", "n NOT BETWEEN 1 AND 9"] {
+        assert!(!sql_selects(text, Dialect::Jms), "{text}");
+    }
+}
+
+#[test]
+fn filters_of_streams_read_sections() {
+    for text in [
+        r#"properties.subject = "order" AND p.message_id = 7 AND h.priority = 4"#,
+        "a.[n] % 4 = 3 AND n != 8 AND n IN (1, 7)",
+        "p.creation_time > UTC() - 4000 AND at = 1234",
+        "m.[x-opt-jms-dest] = 0 AND bytes = 0x00ff",
+    ] {
+        assert!(sql_selects(text, Dialect::Streams), "{text}");
+    }
+}
+
+#[test]
+fn wrong_sql_is_refused_with_the_place() {
+    for (text, reason) in [
+        ("n = = 1", r#"at "= 1""#),
+        ("n IN ()", r#"at ")""#),
+        ("n BETWEEN 1", "where AND is expected"),
+        ("s = 'a", "closing ' is missing"),
+        ("5", "in place of a condition"),
+        ("ok AND n + 1", "in place of a condition"),
+        ("n = NULL", r#"at "NULL""#),
+        ("JMSXDeliveryCount > 1", "cannot read JMSXDeliveryCount"),
+        (&"(".repeat(4_000), "levels deep"),
+        (&format!("{}1 = n", "1+".repeat(2_000)), "levels deep"),
+        (&"n ".repeat(5_000), "the limit is 8192"),
+    ] {
+        let error = Selector::parse(text, Dialect::Jms).unwrap_err();
+        assert!(error.contains(reason), "{text:.40}: {error}");
+    }
+    assert!(sql_selects(&format!("{}n = 7", "n = 1 OR ".repeat(900)), Dialect::Jms));
 }
 
 fn by_backtracking(pattern: &[u8], text: &[u8]) -> bool {
@@ -98,7 +161,14 @@ proptest! {
     }
 
     #[test]
+    fn any_sql_is_read_or_refused(text in r#"(n|p|\.|\(|\)|,| AND | NOT | IN | LIKE |'|"|\[|\]|-|/|%|=|0x|1|e|é| ){0,16}"#) {
+        for dialect in [Dialect::Jms, Dialect::Streams] {
+            let _ = Selector::parse(&text, dialect).map(|selector| selector.matches(&Subject::default()));
+        }
+    }
+
+    #[test]
     fn any_text_is_read_or_refused(text in r#"(\{|\}|\[|\]|,|'and'|'like'|'-'|<<"|">>|\\|1|\.|é| ){0,24}"#) {
-        let _ = read(&text).map(|selector| selector.matches(None));
+        let _ = read(&text).map(|selector| selector.matches(&Subject::default()));
     }
 }

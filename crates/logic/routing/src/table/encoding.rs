@@ -112,7 +112,7 @@ pub fn take_name<'a>(rest: &mut &'a [u8]) -> Result<&'a str, Malformed> {
     std::str::from_utf8(take_short(rest)?).map_err(|_| Malformed::NotUtf8)
 }
 
-fn take_sized<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
+pub(crate) fn take_sized<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
     let length = u32::take(rest)? as usize;
     rest.split_off(..length).ok_or(Malformed::Truncated)
 }

@@ -8,6 +8,7 @@ use highwater_types::{message, oneof};
 use super::equivalence::{is_same, type_name};
 use super::{Creator, Exchange, ExchangeKind, failed, limits};
 use crate::refusal::Refusal;
+use crate::selector::Selector;
 use crate::table::{Table, Value};
 
 const MATCH: &str = "x-match";
@@ -80,6 +81,15 @@ impl Binding {
         let arguments = sorted.into_iter().collect();
         limits::check_arguments(&arguments, source.arguments_bytes_max())?;
         Ok(Self { arguments, ..self.clone() })
+    }
+
+    /// Returns the selector that the binding has at an exchange of this kind.
+    pub(super) fn selector(&self, source: ExchangeKind) -> Result<Option<Selector>, Refusal> {
+        match source {
+            ExchangeKind::JmsTopic => Selector::of(&self.arguments).map(Some).map_err(failed),
+            ExchangeKind::Topic => Selector::of_subscription(&self.arguments).map_err(failed),
+            _ => Ok(None),
+        }
     }
 
     /// Checks the arguments for a headers exchange.

@@ -4,6 +4,7 @@
 
 use super::vhost::Source;
 use super::{Binding, ExchangeKind};
+use crate::selector::steps_of;
 use crate::table::Table;
 
 /// The steps of looking up or hashing a name.
@@ -52,7 +53,7 @@ impl Source {
         let bytes = || headers.map_or(0, Table::size);
         match self.exchange.kind {
             ExchangeKind::Direct | ExchangeKind::Topic | ExchangeKind::Fanout => LOOKUP_STEPS,
-            ExchangeKind::Headers | ExchangeKind::JmsTopic => (self.searches + 1).saturating_mul(20 + bytes() / 16),
+            ExchangeKind::Headers | ExchangeKind::JmsTopic => steps_of(self.searches + 1, bytes()),
             ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash => {
                 (self.bindings.size() + 1) * LOOKUP_STEPS + bytes()
             }

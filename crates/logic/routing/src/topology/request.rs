@@ -16,7 +16,7 @@ use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_
 use super::{VhostSettings, hashing};
 use crate::extensions::{INITIAL_PARTITIONS, QUEUE_TOPIC};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::selector::Selector;
+use crate::selector::{JMS_SELECTOR, NO_LOCAL};
 use crate::table::Table;
 
 /// A request to change a topology. Creating what exists and deleting what does not both succeed without a change.
@@ -129,6 +129,11 @@ impl Request {
             && let Some(argument) = queue.options.newer_argument()
         {
             return (FeatureLevel::SEVENTEEN, argument);
+        }
+        if let Self::SetBinding { binding, .. } = self
+            && let Some(name) = [JMS_SELECTOR, NO_LOCAL].into_iter().find(|it| binding.arguments.get(it).is_some())
+        {
+            return (FeatureLevel::AMQP_10, name);
         }
         match self {
             Self::SetPolicy { policy, .. } if policy.definition.get(INITIAL_PARTITIONS_KEY).is_some() => {
@@ -248,8 +253,7 @@ impl Topology {
             ExchangeKind::Headers => received.check_match()?,
             ExchangeKind::Sns => source.check_subscription(&binding)?,
             ExchangeKind::ConsistentHash => hashing::weight_of(&binding.key).map(drop)?,
-            ExchangeKind::JmsTopic => Selector::of(&binding.arguments).map(drop).map_err(failed)?,
-            _ => {}
+            kind => binding.selector(kind).map(drop)?,
         }
         self.check_room_for(Measure::Bindings, &binding.creator)?;
         Ok(Some(Change::Bound { vhost: vhost.to_owned(), binding }))

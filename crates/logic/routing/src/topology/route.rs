@@ -16,6 +16,7 @@ use super::{Binding, Destination, ExchangeKind, Queue, Topology, failed, hashing
 use crate::filter::Content;
 use crate::message::Properties;
 use crate::refusal::Refusal;
+use crate::selector::Subject;
 use crate::table::{Table, Value};
 
 /// Something that gets a copy of a message.
@@ -42,7 +43,7 @@ pub struct Envelope<'a> {
     pub exchange: &'a str,
     pub key: &'a str,
     pub headers: Option<&'a Table>,
-    /// What an exchange with `hash-property` reads.
+    /// What selectors read, and an exchange with `hash-property`.
     pub properties: Option<&'a Properties>,
 }
 
@@ -175,7 +176,17 @@ impl<'a> Walk<'a> {
             ExchangeKind::Direct | ExchangeKind::Topic => {
                 let nodes = nodes_for(source, keys, effort)?;
                 effort.spend(nodes.iter().map(|node| node.bindings().size() * LOOKUP_STEPS).sum())?;
-                self.follow(source, nodes.into_iter().flat_map(Trie::bindings));
+                let bindings = || nodes.iter().flat_map(|node| node.bindings());
+                if source.selectors.is_empty() {
+                    self.follow(source, bindings());
+                    return Some(());
+                }
+                let header_bytes = headers.map_or(0, Table::size);
+                let selectors = bindings().filter_map(|binding| source.selectors.get(binding));
+                effort.spend(selectors.map(|selector| selector.steps(header_bytes)).sum())?;
+                let subject = Subject::new(headers, envelope.properties);
+                let selects = |it: &&Arc<Binding>| source.selectors.get(*it).is_none_or(|it| it.matches(&subject));
+                self.follow(source, bindings().filter(selects));
             }
             ExchangeKind::Fanout | ExchangeKind::Headers => {
                 effort.spend(trie.bindings().size() * LOOKUP_STEPS)?;
@@ -186,7 +197,8 @@ impl<'a> Walk<'a> {
                 self.follow(source, hashing::chosen(source, envelope).into_iter());
             }
             ExchangeKind::JmsTopic => {
-                let selected = source.selectors.iter().filter(|(_, selector)| selector.matches(headers));
+                let subject = Subject::new(headers, None);
+                let selected = source.selectors.iter().filter(|(_, selector)| selector.matches(&subject));
                 self.follow(source, selected.map(|(binding, _)| binding));
             }
             ExchangeKind::Sns => {

@@ -29,7 +29,7 @@ pub(super) struct Source {
     pub(super) trie: Trie,
     /// The same bindings, if the exchange is a topic of SNS.
     pub(super) subscriptions: Map<Destination, Subscription>,
-    /// The same bindings, if the exchange has the type `x-jms-topic`.
+    /// Those of the bindings that have selectors.
     pub(super) selectors: Map<Arc<Binding>, Selector>,
     /// How often the bindings together search the headers of a message.
     pub(super) searches: usize,
@@ -206,11 +206,10 @@ impl Vhost {
                 None => _ = source.subscriptions.remove_mut(&binding.destination),
             }
         }
-        if source.exchange.kind == ExchangeKind::JmsTopic {
-            match source.bindings.get(binding).cloned().zip(Selector::of(&binding.arguments).ok()) {
-                Some((added, selector)) => source.selectors.insert_mut(added, selector),
-                None => _ = source.selectors.remove_mut(binding),
-            }
+        let stored = source.bindings.get(binding).cloned();
+        match stored.and_then(|added| Some((added, binding.selector(source.exchange.kind).ok()??))) {
+            Some((added, selector)) => source.selectors.insert_mut(added, selector),
+            None => _ = source.selectors.remove_mut(binding),
         }
         source.searches += source.searches_of(binding);
         let mut incoming = self.by_destination.get(&binding.destination).cloned().unwrap_or_default();

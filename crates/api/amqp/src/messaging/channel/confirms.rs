@@ -10,10 +10,23 @@ use highwater_runtime::admission::{ByteBudget, BytePermit};
 
 use super::Event;
 
+/// The outcome of a publication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Confirmed {
+    /// Every queue that it was routed to has it.
+    Stored,
+    /// It has reached no queue.
+    Unrouted,
+    /// A queue has refused it for this reason. Others may have it.
+    Refused(Arc<str>),
+}
+
 #[derive(Debug)]
 struct Waiting {
     copies: usize,
-    is_stored: bool,
+    outcome: Confirmed,
+    /// True if only the commit that has sent it needs its outcome.
+    is_of_commit: bool,
     /// A mandatory message, until one of its queues turns out to exist.
     returnable: Option<Arc<Message>>,
     permits: Vec<BytePermit>,
@@ -30,8 +43,10 @@ pub(super) struct Confirms {
     selected_from: Option<u64>,
     /// Why a message was lost that gets no confirm, so that only an error can tell the client.
     failure: Option<String>,
-    /// Set when a copy was not stored, for whatever reason.
-    pub(super) has_refusal: bool,
+    /// True while a commit sends its publications.
+    pub(super) is_committing: bool,
+    /// Why one of these was not stored.
+    pub(super) refusal_of_commit: Option<Stored>,
 }
 
 impl Confirms {
@@ -49,8 +64,20 @@ impl Confirms {
 
     /// Adds a publication that goes to so many queues, and returns its sequence.
     pub(super) fn add(&mut self, copies: usize, permits: Vec<BytePermit>) -> u64 {
-        self.waiting.push_back(Waiting { copies, is_stored: true, returnable: None, permits });
+        let is_of_commit = self.is_committing;
+        self.waiting.push_back(Waiting {
+            copies,
+            outcome: Confirmed::Unrouted,
+            is_of_commit,
+            returnable: None,
+            permits,
+        });
         self.first + self.waiting.len() as u64 - 1
+    }
+
+    /// Returns the number under which the newest publication is confirmed.
+    pub(super) fn newest(&self) -> u64 {
+        self.first + self.waiting.len() as u64 - self.selected_from.unwrap_or(0)
     }
 
     /// Has the newest publication returned if all its queues are deleted before it reaches them.
@@ -75,18 +102,24 @@ impl Confirms {
 
     /// Takes the outcome of one copy of each of these publications.
     pub(super) fn note(&mut self, sequences: &[u64], outcome: &Stored) {
-        let is_stored = matches!(outcome, Stored::Yes {} | Stored::Gone {});
-        self.has_refusal |= !is_stored;
+        let refusal: Option<Arc<str>> = match outcome {
+            Stored::Yes {} | Stored::Gone {} => None,
+            refused => refused.refusal().map(Into::into),
+        };
         for sequence in sequences {
             let place = sequence.checked_sub(self.first).and_then(|place| usize::try_from(place).ok());
-            if let Some(waiting) = place.and_then(|place| self.waiting.get_mut(place)) {
-                waiting.copies = waiting.copies.saturating_sub(1);
-                waiting.is_stored &= is_stored;
-                if !matches!(outcome, Stored::Gone {}) {
-                    waiting.returnable = None;
-                }
+            let Some(waiting) = place.and_then(|place| self.waiting.get_mut(place)) else { continue };
+            waiting.copies = waiting.copies.saturating_sub(1);
+            if matches!(outcome, Stored::Gone {}) {
+                continue;
             }
-            if let Stored::Failed { reason, .. } = outcome
+            waiting.returnable = None;
+            if !matches!(waiting.outcome, Confirmed::Refused(_)) {
+                waiting.outcome = refusal.clone().map_or(Confirmed::Stored, Confirmed::Refused);
+            }
+            if waiting.is_of_commit && refusal.is_some() {
+                self.note_refusal_of_commit(outcome);
+            } else if let Stored::Failed { reason, .. } = outcome
                 && self.selected_from.is_none_or(|from| *sequence < from)
             {
                 self.failure.get_or_insert_with(|| reason.clone());
@@ -94,20 +127,31 @@ impl Confirms {
         }
     }
 
+    /// After one refusal, the later batches of a transaction are out of sequence. So the most lasting one counts.
+    fn note_refusal_of_commit(&mut self, outcome: &Stored) {
+        let weight = |outcome: &Stored| match outcome {
+            Stored::Interrupted { lacks_room, .. } => u8::from(*lacks_room),
+            _ => 2,
+        };
+        if self.refusal_of_commit.as_ref().is_none_or(|known| weight(known) < weight(outcome)) {
+            self.refusal_of_commit = Some(outcome.clone());
+        }
+    }
+
     /// Adds the events for what is decided. Neighbours with the same outcome share one.
     pub(super) fn report(&mut self, events: &mut VecDeque<Event>) {
-        while let Some(Waiting { is_stored, returnable, .. }) = self.waiting.pop_front_if(|waiting| waiting.copies == 0)
+        while let Some(Waiting { outcome, is_of_commit, returnable, .. }) =
+            self.waiting.pop_front_if(|waiting| waiting.copies == 0)
         {
             if let Some(mut message) = returnable {
                 message.hide_keys();
                 events.push_back(Event::Return(message));
             }
             self.first += 1;
-            let Some(from) = self.selected_from.filter(|from| *from < self.first) else { continue };
-            let is_alike =
-                |last: &mut Event| matches!(last, Event::Confirm { is_stored: its, .. } if *its == is_stored);
+            let Some(from) = self.selected_from.filter(|from| *from < self.first && !is_of_commit) else { continue };
+            let is_alike = |last: &mut Event| matches!(last, Event::Confirm { outcome: its, .. } if *its == outcome);
             let is_multiple = events.pop_back_if(is_alike).is_some();
-            events.push_back(Event::Confirm { sequence: self.first - from, is_multiple, is_stored });
+            events.push_back(Event::Confirm { sequence: self.first - from, is_multiple, outcome });
         }
         events
             .extend(self.failure.take().map(|reason| Event::Failed(Refusal::new(RefusalKind::ResourceLimit, reason))));
@@ -122,7 +166,8 @@ mod tests {
         let mut events = VecDeque::new();
         confirms.report(&mut events);
         let text = |event| match event {
-            Event::Confirm { sequence, is_multiple, is_stored } => {
+            Event::Confirm { sequence, is_multiple, outcome } => {
+                let is_stored = !matches!(outcome, Confirmed::Refused(_));
                 format!("{}{sequence} {is_stored}", if is_multiple { ".." } else { "" })
             }
             Event::Failed(refusal) => refusal.text,

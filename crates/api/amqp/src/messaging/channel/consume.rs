@@ -12,13 +12,15 @@ use highwater_routing::extensions::{
     CONSUMER_PRIORITY, CONSUMER_TIMEOUT, REPLY_TO, TAG_PREFIX, priority_of, timeout_ms_of,
 };
 use highwater_routing::misuse::Misuse;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::selector::{Dialect, Selector};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{QueueKind, no_queue};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{FeatureLevel, Operation};
 
 use super::Channel;
-use super::streams::StreamConsumer;
+use super::streams::{StreamConsumer, check_acks_of_stream};
 use crate::messaging::{ConsumerInfo, Result};
 
 /// The request of [`Channel::consume`].
@@ -33,6 +35,18 @@ pub struct Consume {
     pub is_exclusive: bool,
     /// `x-priority` and `x-consumer-timeout`, or `x-stream-offset` for a stream.
     pub arguments: Table,
+    /// Set for a consumer that gets messages by [credit](Channel::set_credit), in place of a prefetch.
+    pub link: Option<LinkTerms>,
+}
+
+/// What a link of AMQP 1.0 can ask for.
+#[derive(Clone, Debug, Default)]
+pub struct LinkTerms {
+    pub selector: Option<(String, Dialect)>,
+    /// True if it gets copies of the messages, which stay in the queue.
+    pub is_browser: bool,
+    /// True if it keeps the message groups that it has got a message of.
+    pub keeps_groups: bool,
 }
 
 #[derive(Debug)]
@@ -46,8 +60,18 @@ pub(super) struct Consumer {
     pub(super) unacked: Arc<AtomicU64>,
     /// The timeout that applies in place of that of its queue.
     pub(super) timeout_ms: Option<u64>,
+    /// How many more messages it may get, if it has credit in place of a prefetch.
+    pub(super) credit: Option<usize>,
     _place: BytePermit,
     _work: Option<Arc<Work>>,
+}
+
+impl Consumer {
+    /// Returns its tag, and whether the message needs an ack.
+    pub(super) fn count_delivery(&mut self) -> (Arc<str>, bool) {
+        self.credit = self.credit.map(|credit| credit.saturating_sub(1));
+        (Arc::clone(&self.tag), self.needs_ack)
+    }
 }
 
 /// The outcome of a subscription, with the fields of its [`Consumer`].
@@ -81,7 +105,8 @@ impl Channel {
                 arguments: shown(&request.arguments),
             })?;
             self.last_consumer += 1;
-            let Subscribed { address, subscription, timeout_ms } = self.subscribe(self.last_consumer, &request).await?;
+            let subscribed = self.subscribe(self.last_consumer, &request).await;
+            let Subscribed { address, subscription, timeout_ms } = subscribed.inspect_err(|_| self.unlist(&tag))?;
             let image = self.service.router.image();
             let queue = image.topology().queue(self.connection.virtual_host().name(), &request.queue);
             let _work = queue
@@ -94,10 +119,16 @@ impl Channel {
                 address,
                 unacked,
                 timeout_ms,
+                credit: request.link.as_ref().map(|_| 0),
                 _place,
                 _work,
             };
             self.consumers.insert(self.last_consumer, consumer);
+            if let Some(first) = address
+                && request.link.is_some()
+            {
+                self.spread_consumers(first, queue.map_or(1, |queue| image.partition_count_of(queue)));
+            }
             Ok(tag)
         })
     }
@@ -111,7 +142,8 @@ impl Channel {
         })
     }
 
-    fn find(&self, tag: &str) -> Option<ConsumerId> {
+    /// Returns the id of the consumer with a tag.
+    pub fn find(&self, tag: &str) -> Option<ConsumerId> {
         self.consumers.iter().find(|(_, consumer)| *consumer.tag == *tag).map(|(id, _)| *id)
     }
 
@@ -131,12 +163,21 @@ impl Channel {
             let queue = self.connection.virtual_host().queue_for("consume", Operation::Read, &request.queue)?;
             (Arc::clone(&queue), Address::of(queue.id, 0))
         };
+        let terms = request.link.clone().unwrap_or_default();
+        let selector = terms.selector.as_ref().map(|(text, dialect)| Selector::parse(text, *dialect)).transpose();
+        let selector = selector.map_err(|reason| Refusal::new(RefusalKind::PreconditionFailed, reason))?;
         if queue.options.kind == QueueKind::Stream {
             self.links.until_stored().await;
-            let stream =
-                StreamConsumer::start(&self.service, &queue, consumer, request, self.deliveries.prefetch).await?;
+            if request.link.is_none() {
+                check_acks_of_stream(&queue, request, self.deliveries.prefetch)?;
+            }
+            let stream = StreamConsumer::start(&self.service, &queue, consumer, request, selector).await?;
             self.streams.push_back(stream);
             return Ok(Subscribed::default());
+        }
+        if matches!(terms.selector, Some((_, Dialect::Streams))) {
+            let text = format!("{queue} is no stream, so it takes no filter; use a selector of JMS instead");
+            return Err(Refusal::new(RefusalKind::NotImplemented, text));
         }
         let Consume { needs_ack, is_exclusive, .. } = *request;
         let priority = priority_of(&queue, &request.arguments)?;
@@ -144,8 +185,19 @@ impl Channel {
         // The host of an earlier release cannot take messages back.
         let timeout_ms =
             timeout_ms_of(&queue, &request.arguments)?.filter(|_| self.service.is_at(FeatureLevel::SEVENTEEN));
-        let subscription = Subscription { consumer, needs_ack, is_exclusive, priority, since, credit: None };
-        let answer = self.links.call(address, Call::Subscribe(subscription)).await?;
+        let subscription = Subscription {
+            consumer,
+            needs_ack,
+            is_exclusive,
+            priority,
+            since,
+            credit: request.link.as_ref().map(|_| 0),
+            selector: terms.selector.map(|(text, _)| text),
+            is_browser: terms.is_browser,
+            keeps_groups: terms.keeps_groups,
+            ..Subscription::default()
+        };
+        let answer = self.links.call(address, Call::Subscribe(subscription.clone())).await?;
         if answer.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
             return Err(Misuse::InExclusiveUse(&queue).into());
         }
@@ -167,9 +219,14 @@ impl Channel {
         self.streams.retain(|stream| stream.id != id);
         self.end_spread(id);
         self.return_unsent();
-        self.connection
-            .with_info(|info| info.consumers.retain(|one| one.channel != self.info.number || one.tag != tag));
+        self.deliveries.draining.remove(&id);
+        self.unlist(&tag);
         Some(tag)
+    }
+
+    fn unlist(&self, tag: &str) {
+        self.connection
+            .with_info(|info| info.consumers.retain(|one| one.channel != self.info.number || *one.tag != *tag));
     }
 }
 

@@ -9,22 +9,30 @@ use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
 use highwater_api_core::traces::{Delivered, TRACEPARENT};
-use highwater_api_relay::protocol::{Address, Answer, Call, ConsumerId, Item, NO_CONSUMER, Verdict};
+use highwater_api_relay::protocol::{Address, Answer, Call, ConsumerId, Item, NO_CONSUMER, Request, Verdict};
+use highwater_groups::queue::limits::{ANNOTATIONS_BYTES_MAX, BACKOFF_MS_MAX};
 use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::table::Table;
 use highwater_routing::topology::{Queue, QueueId};
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{FeatureLevel, Offset, Operation, QuotaKind};
+use highwater_types::{FeatureLevel, Offset, Operation, QuotaKind, Timestamp};
 use tokio::time::{Sleep, sleep};
 
-use super::{Channel, Event};
+use super::streams::Streamed;
+use super::{Channel, Event, Transaction};
 use crate::messaging::Result;
 use crate::messaging::operate::check_not_stream;
 
 /// The most queues for whose dead letters a `get` or a count waits.
 const REFUSED_QUEUES_MAX: usize = 8;
+
+/// The most unsettled messages of a channel whose consumers have credit.
+const UNSETTLED_MAX: usize = 100_000;
+/// The same for a consumer of a stream whose prefetch has been set to 0.
+const STREAM_UNACKED_MAX: u64 = 65_535;
 
 /// A message for the client.
 #[derive(Debug)]
@@ -33,6 +41,8 @@ pub struct Delivery {
     pub tag: u64,
     /// True if it may have been delivered before.
     pub is_redelivered: bool,
+    /// The number of its deliveries that have failed, or may have.
+    pub failures: u32,
     pub message: Arc<Message>,
     /// The front keeps this until the message is written.
     pub permit: Option<BytePermit>,
@@ -47,6 +57,8 @@ pub enum Settlement {
     Requeue,
     /// It goes back without a failure.
     Return,
+    /// It goes back as if it had not been delivered, because the client has not worked on it.
+    Release,
     /// It is dead.
     Reject,
 }
@@ -76,6 +88,10 @@ pub(super) struct Deliveries {
     /// Direct replies, to which no prefetch applies.
     uncounted: VecDeque<(Address, Item)>,
     quota_pause: Option<Pin<Box<Sleep>>>,
+    /// True while the client takes no deliveries.
+    pub(super) is_suspended: bool,
+    /// The consumers that wait for [`Event::Drained`].
+    pub(super) draining: BTreeSet<ConsumerId>,
 }
 
 impl Channel {
@@ -160,6 +176,55 @@ impl Channel {
 
     /// Settles a message, or with `is_multiple` all up to it; the tag 0 then stands for all.
     pub fn settle(&mut self, tag: u64, is_multiple: bool, settlement: Settlement) -> Result<()> {
+        let settled = self.take_unacked(tag, is_multiple)?;
+        match &mut self.transaction {
+            Some(transaction) => transaction.settle(settled, settlement)?,
+            None => self.apply(settled, settlement),
+        }
+        Ok(())
+    }
+
+    /// Settles several messages at once, or else when a transaction is committed.
+    pub fn settle_all(
+        &mut self,
+        tags: &[u64],
+        settlement: Settlement,
+        transaction: Option<&mut Transaction>,
+    ) -> Result<()> {
+        let unacked = &mut self.deliveries.unacked;
+        let settled: Vec<_> = tags.iter().filter_map(|tag| unacked.remove_entry(tag)).collect();
+        let Some(transaction) = transaction else {
+            self.apply(settled, settlement);
+            return Ok(());
+        };
+        let is_late = settled.len() < tags.len();
+        transaction.settle(settled, settlement)?;
+        if is_late {
+            let text = "a message of the transaction was taken back after the consumer timeout; settle messages sooner";
+            return Err(Refusal::new(RefusalKind::PreconditionFailed, text));
+        }
+        Ok(())
+    }
+
+    /// Adds annotations to an unacked message, which it keeps when it returns or is dead-lettered. If it returns, it is not
+    /// delivered before `deliver_at`.
+    pub fn annotate(&self, tag: u64, annotations: Table, deliver_at: Option<Timestamp>) -> Result<()> {
+        if annotations.size() > ANNOTATIONS_BYTES_MAX / 2 {
+            let text = format!("a consumer may add {} KiB of annotations to a message", ANNOTATIONS_BYTES_MAX >> 11);
+            return Err(Refusal::new(RefusalKind::PreconditionFailed, text));
+        }
+        if let Some(Origin::Queue(address, offset, _)) = self.deliveries.unacked.get(&tag) {
+            let delay_ms = deliver_at.map(|at| at.ms_since(self.service.clock.now()));
+            if delay_ms > Some(BACKOFF_MS_MAX) {
+                let text = format!("a consumer may delay a message by {BACKOFF_MS_MAX} ms at most");
+                return Err(Refusal::new(RefusalKind::PreconditionFailed, text));
+            }
+            self.links.tell(*address, Request::Annotate { offset: *offset, annotations, delay_ms });
+        }
+        Ok(())
+    }
+
+    fn take_unacked(&mut self, tag: u64, is_multiple: bool) -> Result<Vec<(u64, Origin)>> {
         let unacked = &mut self.deliveries.unacked;
         let tags = match (tag, is_multiple) {
             (0, true) => 0..=u64::MAX,
@@ -169,12 +234,7 @@ impl Channel {
             (_, true) => 0..=tag,
             (_, false) => tag..=tag,
         };
-        let settled = unacked.extract_if(tags, |_, _| true).collect();
-        match &mut self.transaction {
-            Some(transaction) => transaction.settle(settled, settlement),
-            None => self.apply(settled, settlement),
-        }
-        Ok(())
+        Ok(unacked.extract_if(tags, |_, _| true).collect())
     }
 
     /// Requeues all unacked messages.
@@ -188,8 +248,18 @@ impl Channel {
             Settlement::Ack => Verdict::Ack,
             Settlement::Return if self.service.is_at(FeatureLevel::SEVENTEEN) => Verdict::Return,
             Settlement::Requeue | Settlement::Return => Verdict::Requeue,
+            Settlement::Release => Verdict::Release,
             Settlement::Reject => Verdict::Reject,
         };
+        let by_host = self.forget(settled);
+        if settlement != Settlement::Ack && self.deliveries.refused_in.len() < REFUSED_QUEUES_MAX {
+            self.deliveries.refused_in.extend(by_host.keys());
+        }
+        by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
+    }
+
+    /// Stops counting messages as unacked, and returns them by their hosts.
+    pub(super) fn forget(&mut self, settled: Vec<(u64, Origin)>) -> BTreeMap<Address, Vec<Offset>> {
         let mut by_host = BTreeMap::<Address, Vec<Offset>>::new();
         self.info.unacked.fetch_sub(settled.len(), Ordering::Relaxed);
         for (tag, origin) in settled {
@@ -199,21 +269,16 @@ impl Channel {
             self.consumers.get(&consumer).into_iter().for_each(|it| _ = it.unacked.fetch_sub(1, Ordering::Relaxed));
             match origin {
                 Origin::Queue(address, offset, _) => by_host.entry(address).or_default().push(offset),
-                Origin::Stream(id) => {
-                    self.streams.iter_mut().filter(|one| one.id == id).for_each(|one| one.unacked -= 1)
-                }
+                Origin::Stream(_) => {}
             }
         }
-        if settlement != Settlement::Ack && self.deliveries.refused_in.len() < REFUSED_QUEUES_MAX {
-            self.deliveries.refused_in.extend(by_host.keys());
-        }
-        by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
+        by_host
     }
 
     pub(super) fn arrive(&mut self, address: Address, item: Item) {
         match self.consumers.get(&item.consumer).map(|_| address) {
-            Some(Address::Replies { .. }) => self.deliveries.uncounted.push_back((address, item)),
             Some(_) if self.spread.has(item.consumer) => self.spread.add(address, item),
+            Some(Address::Replies { .. }) => self.deliveries.uncounted.push_back((address, item)),
             Some(_) => self.deliveries.counted.push_back((address, item)),
             None => self.give_back(address, &item),
         }
@@ -222,12 +287,20 @@ impl Channel {
     /// Returns a message that the client has not got to its host.
     pub(super) fn give_back(&mut self, address: Address, item: &Item) {
         self.links.taken(address, item.bytes);
-        self.links.settle(address, Verdict::Unsent, vec![item.offset]);
+        if !item.is_copy {
+            self.links.settle(address, Verdict::Unsent, vec![item.offset]);
+        }
     }
 
     /// Returns how many more messages a consumer may get; `None` if no prefetch applies to it.
     pub(super) fn room_of(&self, id: ConsumerId) -> Option<usize> {
-        let consumer = self.consumers.get(&id).filter(|consumer| consumer.needs_ack)?;
+        let consumer = self.consumers.get(&id)?;
+        if let Some(credit) = consumer.credit {
+            return Some(credit.min(UNSETTLED_MAX.saturating_sub(self.deliveries.with_consumers)));
+        }
+        if !consumer.needs_ack {
+            return None;
+        }
         let Deliveries { prefetch, shared_prefetch, with_consumers, .. } = self.deliveries;
         let unacked = usize::try_from(consumer.unacked.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
         let own = (prefetch > 0).then(|| usize::from(prefetch).saturating_sub(unacked));
@@ -244,6 +317,12 @@ impl Channel {
     }
 
     pub(super) fn next_delivery(&mut self, context: &mut Context<'_>) -> Option<Event> {
+        if self.deliveries.is_suspended {
+            return None;
+        }
+        if let Some(drained) = self.next_drained() {
+            return Some(drained);
+        }
         if self.is_paused(context) {
             return None;
         }
@@ -266,9 +345,7 @@ impl Channel {
     }
 
     pub(super) fn deliver(&mut self, address: Address, item: Item, permit: Option<BytePermit>) -> Option<Event> {
-        let consumer = self.consumers.get(&item.consumer)?;
-        let tag = Arc::clone(&consumer.tag);
-        let needs_ack = consumer.needs_ack;
+        let (tag, needs_ack) = self.consumers.get_mut(&item.consumer)?.count_delivery();
         Some(Event::Deliver { consumer: tag, delivery: self.pass_on(address, item, needs_ack, permit) })
     }
 
@@ -290,22 +367,23 @@ impl Channel {
     fn next_of_streams(&mut self, context: &mut Context<'_>) -> Option<Event> {
         for _ in 0..self.streams.len() {
             self.streams.rotate_left(1);
-            let stream = self.streams.front_mut()?;
-            let (id, Poll::Ready(next)) =
-                (stream.id, stream.poll_next(context, self.deliveries.prefetch, &mut self.memory))
-            else {
+            let id = self.streams.front()?.id;
+            let unacked = self.consumers.get(&id)?.unacked.load(Ordering::Relaxed);
+            if self.room_of(id).map_or(unacked >= STREAM_UNACKED_MAX, |room| room == 0) {
                 continue;
-            };
+            }
+            let Poll::Ready(next) = self.streams.front_mut()?.poll_next(context, &mut self.memory) else { continue };
             return match next {
-                Some(Ok((message, permit))) => {
-                    let consumer = Arc::clone(&self.consumers.get(&id)?.tag);
+                Some(Ok(Streamed::Message(message, permit))) => {
+                    let (consumer, needs_ack) = self.consumers.get_mut(&id)?.count_delivery();
                     let tag = self.next_tag(message.size());
-                    self.await_ack(tag, Origin::Stream(id));
-                    Some(Event::Deliver {
-                        consumer,
-                        delivery: Delivery { tag, is_redelivered: false, message, permit },
-                    })
+                    if needs_ack {
+                        self.await_ack(tag, Origin::Stream(id));
+                    }
+                    let delivery = Delivery { tag, is_redelivered: false, failures: 0, message, permit };
+                    Some(Event::Deliver { consumer, delivery })
                 }
+                Some(Ok(Streamed::End)) => self.end_drain(id),
                 Some(Err(refusal)) => Some(Event::Failed(refusal)),
                 None => self.remove_consumer(id).map(Event::Cancelled),
             };
@@ -322,10 +400,10 @@ impl Channel {
             if let Some(ms) = self.consumers.get(&item.consumer).and_then(|it| it.timeout_ms).or(item.timeout_ms) {
                 self.timeouts.start(tag, &self.service.clock, ms);
             }
-        } else {
+        } else if !item.is_copy {
             self.links.settle(address, Verdict::Ack, vec![item.offset]);
         }
-        Delivery { tag, is_redelivered: item.is_redelivered, message: item.message, permit }
+        Delivery { tag, is_redelivered: item.is_redelivered, failures: item.failures, message: item.message, permit }
     }
 
     fn await_ack(&mut self, tag: u64, origin: Origin) {

@@ -4,24 +4,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
-use highwater_api_core::Budget;
-use highwater_api_queues::Delay;
-use highwater_api_relay::protocol::{Address, Publication, Stamp, WhenFull};
+use highwater_api_relay::protocol::{Address, Publication, Staging, Stamp, WhenFull};
+use highwater_api_relay::router::Delay;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_runtime::admission::BytePermit;
-use highwater_types::QuotaKind;
+use highwater_types::{QuotaKind, Timestamp};
 
-use super::{Channel, Event, replies};
+use super::{Channel, Event, Transaction, replies};
 use crate::management::IMPERSONATOR;
 use crate::messaging::Result;
 
 /// What a link and a host need to keep track of one copy of a message.
-const COPY_BYTES: usize = 512;
+pub(super) const COPY_BYTES: usize = 512;
 
 /// The request of [`Channel::publish`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Publish {
     /// The message. Its bytes may be kept for long, so they must not be slices of a larger buffer.
     pub message: Message,
@@ -29,20 +28,25 @@ pub struct Publish {
     pub is_mandatory: bool,
     /// Held until the message is stored.
     pub permits: Vec<BytePermit>,
+    /// No consumer gets it before this time.
+    pub deliver_at: Option<Timestamp>,
 }
 
 /// A message that is checked and routed.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    pub(super) publish: Publish,
-    addresses: Vec<Address>,
+    pub(super) message: Arc<Message>,
+    pub(super) is_mandatory: bool,
+    pub(super) permits: Vec<BytePermit>,
+    pub(super) addresses: Vec<Address>,
     delay: Delay,
+    deliver_at: Option<Timestamp>,
 }
 
 impl Outgoing {
     /// Returns roughly how many bytes it takes in memory. With many queues, their addresses outweigh the message.
     pub(super) fn size(&self) -> usize {
-        self.publish.message.size() + self.addresses.capacity() * size_of::<Address>() + self.delay.size()
+        self.message.size() + self.addresses.capacity() * size_of::<Address>() + self.delay.size()
     }
 }
 
@@ -71,24 +75,40 @@ impl Channel {
     }
 
     /// Sends a message to its queues. Waits only for the client's quota, and for routing that takes long.
-    pub async fn publish(&mut self, mut publish: Publish) -> Result<()> {
-        self.publish_turn = self.publish_turn.wrapping_add(1);
-        let (addresses, delay) = match self.prepare(&mut publish.message)? {
-            Some(reply) => (vec![reply], Delay::default()),
-            None => self.connection.virtual_host().route_publication(&mut publish.message, self.publish_turn).await?,
-        };
-        let outgoing = Outgoing { publish, addresses, delay };
-        if !std::mem::take(&mut self.is_prepaid) {
-            self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
-        }
+    pub async fn publish(&mut self, publish: Publish) -> Result<()> {
+        let outgoing = self.route(publish).await?;
         match &mut self.transaction {
-            Some(transaction) => {
-                let memory = self.service.budget(Budget::MessagesInMemory);
-                transaction.add(outgoing, &memory, self.service.router.shortage().state())?;
-            }
+            Some(transaction) => transaction.add(outgoing, &self.service)?,
             None => self.send(outgoing),
         }
         Ok(())
+    }
+
+    /// Does the same when a transaction is committed.
+    pub async fn publish_in(&mut self, transaction: &mut Transaction, publish: Publish) -> Result<()> {
+        let outgoing = self.route(publish).await?;
+        transaction.add(outgoing, &self.service)
+    }
+
+    /// Returns the sequence in the [`Event::Confirm`] of the last message that was published.
+    pub fn last_sequence(&self) -> u64 {
+        self.confirms.newest()
+    }
+
+    async fn route(&mut self, publish: Publish) -> Result<Outgoing> {
+        let Publish { mut message, is_mandatory, permits, deliver_at } = publish;
+        let is_prepaid = std::mem::take(&mut self.is_prepaid);
+        self.publish_turn = self.publish_turn.wrapping_add(1);
+        // The messages of a group have to meet in one partition.
+        let turn = message.group_hash().map_or(self.publish_turn, u64::from);
+        let (addresses, delay) = match self.prepare(&mut message)? {
+            Some(reply) => (vec![reply], Delay::default()),
+            None => self.connection.virtual_host().route_publication(&mut message, turn).await?,
+        };
+        if !is_prepaid {
+            self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
+        }
+        Ok(Outgoing { message: Arc::new(message), is_mandatory, permits, addresses, delay, deliver_at })
     }
 
     /// Checks and completes a message. Returns its address if it is a direct reply.
@@ -118,31 +138,39 @@ impl Channel {
         }
     }
 
-    pub(super) fn send(&mut self, Outgoing { publish, addresses, delay }: Outgoing) {
-        self.owed_bytes = addresses.len().saturating_sub(1) * COPY_BYTES;
-        let sequence = self.confirms.add(addresses.len(), publish.permits);
-        let mut message = Arc::new(publish.message);
-        if addresses.is_empty() && publish.is_mandatory {
-            message.hide_keys();
-            return self.events.push_back(Event::Return(message));
+    pub(super) fn send(&mut self, mut outgoing: Outgoing) {
+        self.owed_bytes = outgoing.addresses.len().saturating_sub(1) * COPY_BYTES;
+        let sequence = self.confirms.add(outgoing.addresses.len(), std::mem::take(&mut outgoing.permits));
+        if outgoing.addresses.is_empty() {
+            return self.return_unrouted(outgoing);
         }
-        if publish.is_mandatory && !matches!(addresses.as_slice(), [Address::Replies { .. }]) {
-            self.confirms.return_if_gone(&message);
+        if outgoing.is_mandatory && !matches!(outgoing.addresses.as_slice(), [Address::Replies { .. }]) {
+            self.confirms.return_if_gone(&outgoing.message);
         }
-        let stamp = Stamp { id: (self.links.owner, sequence), since: self.service.clock.now(), is_repeated: false };
-        let when_full = if self.confirms.is_selected() { WhenFull::Refuse } else { WhenFull::Wait };
-        for address in addresses {
-            self.links.publish(
-                address,
-                Publication {
-                    sequence,
-                    message: Arc::clone(&message),
-                    delay_ms: delay.ms_at(address),
-                    is_dead_letter: false,
-                    stamp,
-                    when_full,
-                },
-            );
+        for address in &outgoing.addresses {
+            self.send_copy(&outgoing, *address, sequence, None);
         }
+    }
+
+    pub(super) fn return_unrouted(&mut self, mut outgoing: Outgoing) {
+        if outgoing.is_mandatory {
+            outgoing.message.hide_keys();
+            self.events.push_back(Event::Return(outgoing.message));
+        }
+    }
+
+    pub(super) fn send_copy(&mut self, outgoing: &Outgoing, address: Address, sequence: u64, staging: Option<Staging>) {
+        let now = self.service.clock.now();
+        let can_be_told = self.confirms.is_selected() || staging.is_some();
+        let publication = Publication {
+            sequence,
+            message: Arc::clone(&outgoing.message),
+            delay_ms: outgoing.delay.ms_at(address).max(outgoing.deliver_at.map_or(0, |at| at.ms_since(now))),
+            is_dead_letter: false,
+            stamp: Stamp { id: (self.links.owner, sequence), since: now, is_repeated: false },
+            when_full: if can_be_told { WhenFull::Refuse } else { WhenFull::Wait },
+            staging: staging.map(Box::new),
+        };
+        self.links.publish(address, publication);
     }
 }

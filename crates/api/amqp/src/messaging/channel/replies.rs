@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use highwater_api_relay::protocol::{Address, Call, QueueStatus};
+use highwater_api_relay::protocol::{Address, Call, ConsumerId, QueueStatus};
 use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
@@ -33,7 +33,7 @@ impl Channel {
         if request.needs_ack {
             return Err(Misuse::RepliesWithAcks.into());
         }
-        if self.reply_address().is_some() {
+        if request.link.is_none() && self.reply_address().is_some() {
             return Err(Misuse::SecondReplyConsumer.into());
         }
         let queue = self.reply_queue(REPLY_TO.to_owned());
@@ -57,17 +57,19 @@ impl Channel {
     /// Puts this channel's address into a message that asks for a direct reply.
     pub(super) fn set_reply_address(&self, message: &mut Message) -> Result<()> {
         if let Some(reply_to) = message.properties.reply_to.as_mut().filter(|reply_to| **reply_to == REPLY_TO) {
-            let (node, id) = self.reply_address().ok_or(Misuse::NoReplyConsumer)?;
-            *reply_to = format!("{REPLY_TO}.{node}.{:032x}", u128::from_be_bytes(id.to_bytes())).into();
+            *reply_to = self.reply_address().ok_or(Misuse::NoReplyConsumer)?.into();
         }
         Ok(())
     }
 
-    fn reply_address(&self) -> Option<(NodeId, QueueId)> {
-        self.consumers.values().find_map(|consumer| match consumer.address? {
-            Address::Replies { node, id } => Some((node, id)),
-            Address::Queue { .. } | Address::Partition { .. } => None,
-        })
+    /// Returns the name of the queue to which the replies for a consumer are sent; `None` if it consumes another queue.
+    pub fn replies_of(&self, consumer: ConsumerId) -> Option<String> {
+        let Address::Replies { node, id } = self.consumers.get(&consumer)?.address? else { return None };
+        Some(format!("{REPLY_TO}.{node}.{:032x}", u128::from_be_bytes(id.to_bytes())))
+    }
+
+    fn reply_address(&self) -> Option<String> {
+        self.consumers.keys().find_map(|consumer| self.replies_of(*consumer))
     }
 
     fn reply_queue(&self, name: String) -> Arc<Queue> {

@@ -1,4 +1,5 @@
-//! The consumers of queues with several partitions. Each partition has its own host, and one prefetch covers them all.
+//! The consumers that have credit, or whose queues have several partitions. Each partition has its own host, and one prefetch
+//! covers them all.
 //!
 //! The channel does not know which partitions have messages, so it gives each host credit for all the room that a consumer
 //! has. More than that can therefore arrive. A fast consumer soon takes the surplus. That of a slow one goes back to its
@@ -16,7 +17,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_api_relay::protocol::{Address, ConsumerId, Item, Subscription};
-use highwater_routing::topology::QueueId;
 use highwater_runtime::admission::BytePermit;
 use tokio::time::{Sleep, sleep};
 
@@ -31,11 +31,14 @@ pub(super) struct Spread {
     /// The consumer that has got the last message.
     last_served: ConsumerId,
     review: Option<Pin<Box<Sleep>>>,
+    /// Numbers the requests to exhaust a consumer, so that a late answer counts for no later one.
+    last_request: u64,
 }
 
 #[derive(Debug)]
 struct SpreadConsumer {
-    queue: QueueId,
+    /// The host of the first partition.
+    first: Address,
     partitions: u32,
     /// Each further partition costs as much as a further consumer.
     places: Vec<BytePermit>,
@@ -51,13 +54,19 @@ struct SpreadConsumer {
     is_waiting: bool,
     /// The room for which the hosts have credit, unless something has happened since that was checked.
     granted_for: Option<Option<usize>>,
+    /// The number of its request to be exhausted, with the hosts that have not answered.
+    exhausting: Option<(u64, BTreeSet<Address>)>,
 }
 
 impl SpreadConsumer {
     fn addresses(&self) -> impl Iterator<Item = Address> + use<> {
-        let queue = self.queue;
-        (0..self.partitions).map(move |partition| Address::of(queue, partition))
+        let first = self.first;
+        (0..self.partitions).map(move |partition| address_in(first, partition))
     }
+}
+
+fn address_in(first: Address, partition: u32) -> Address {
+    first.queue().map_or(first, |queue| Address::of(queue, partition))
 }
 
 impl Spread {
@@ -77,6 +86,19 @@ impl Spread {
         }
     }
 
+    pub(super) fn note_exhausted(&mut self, address: Address, id: ConsumerId, number: u64) {
+        let exhausting = self.consumers.get_mut(&id).and_then(|consumer| consumer.exhausting.as_mut());
+        if let Some((_, awaited)) = exhausting.filter(|(asked, _)| *asked == number) {
+            awaited.remove(&address);
+        }
+    }
+
+    /// Returns whether a consumer has got all that its hosts had for it.
+    pub(super) fn is_exhausted(&self, id: ConsumerId) -> bool {
+        let Some(consumer) = self.consumers.get(&id) else { return false };
+        consumer.arrived.is_empty() && consumer.exhausting.as_ref().is_some_and(|(_, awaited)| awaited.is_empty())
+    }
+
     fn schedule_review(&mut self) {
         self.review.get_or_insert_with(|| Box::pin(sleep(REVIEW_INTERVAL)));
     }
@@ -85,10 +107,9 @@ impl Spread {
 impl Channel {
     /// Subscribes the consumers of a queue to those of its partitions that they lack. `first` is the first partition.
     pub(super) fn spread_consumers(&mut self, first: Address, partitions: u32) {
-        let Some(queue) = first.queue() else { return };
         for (id, consumer) in self.consumers.iter().filter(|(_, consumer)| consumer.address == Some(first)) {
             let spread = self.spread.consumers.entry(*id).or_insert_with(|| SpreadConsumer {
-                queue,
+                first,
                 partitions: 1,
                 places: Vec::new(),
                 arrived: VecDeque::new(),
@@ -97,15 +118,16 @@ impl Channel {
                 may_have_credit: true,
                 is_waiting: false,
                 granted_for: None,
+                exhausting: None,
             });
             // The host of the first partition keeps others from an exclusive consumer.
-            let subscription = Subscription { is_exclusive: false, credit: Some(0), ..consumer.subscription };
+            let subscription = Subscription { is_exclusive: false, credit: Some(0), ..consumer.subscription.clone() };
             for partition in spread.partitions..partitions {
                 match self.connection.take_place() {
                     Ok(place) => spread.places.push(place),
                     Err(refusal) => return self.events.push_back(Event::Failed(refusal)),
                 }
-                self.links.extend(Address::of(queue, partition), subscription);
+                self.links.extend(address_in(first, partition), subscription.clone());
                 spread.partitions += 1;
                 spread.granted_for = None;
             }
@@ -144,6 +166,29 @@ impl Channel {
         self.deliver(address, item, permit)
     }
 
+    /// Gives each host all the credit of a consumer, and asks it to report when it has no more for it.
+    pub(super) fn exhaust_hosts(&mut self, id: ConsumerId) {
+        let room = self.room_of(id);
+        let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
+        self.spread.last_request += 1;
+        consumer.exhausting = Some((self.spread.last_request, consumer.addresses().collect()));
+        for address in consumer.addresses() {
+            self.links.set_credit(address, id, room.map(|room| room.saturating_sub(consumer.arrived.len())));
+            self.links.exhaust(address, id, self.spread.last_request);
+        }
+    }
+
+    /// Ends that. The hosts get credit again when the consumer has room.
+    pub(super) fn withdraw_credit(&mut self, id: ConsumerId) {
+        let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
+        consumer.exhausting = None;
+        consumer.granted_for = None;
+        consumer.may_have_credit = false;
+        for address in consumer.addresses() {
+            self.links.set_credit(address, id, Some(0));
+        }
+    }
+
     /// Lets the hosts deliver as much as each consumer has room for.
     pub(super) fn grant_credit(&mut self) {
         let mut next = self.spread.consumers.keys().next().copied();
@@ -157,7 +202,7 @@ impl Channel {
         let room = self.room_of(id);
         let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
         let wanted = room.map(|room| room.saturating_sub(consumer.arrived.len()));
-        if consumer.granted_for.replace(wanted) == Some(wanted) {
+        if consumer.exhausting.is_some() || consumer.granted_for.replace(wanted) == Some(wanted) {
             return;
         }
         if wanted == Some(0) {
@@ -203,6 +248,8 @@ impl Channel {
         let room = self.room_of(id);
         let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
         consumer.granted_for = None;
+        // A browser would miss a message that goes back.
+        let is_browser = consumer.arrived.front().is_some_and(|(_, item)| item.is_copy);
         if room != Some(0) {
             // Other consumers have emptied the partitions that were passed over.
             if std::mem::replace(&mut consumer.is_waiting, true) {
@@ -214,7 +261,7 @@ impl Channel {
             }
         }
         // With room, the messages only wait for the socket or the quota, as those of any queue do.
-        if consumer.reviewed == 0 || room != Some(0) {
+        if consumer.reviewed == 0 || room != Some(0) || is_browser {
             consumer.reviewed = consumer.arrived.len();
             return;
         }

@@ -2,6 +2,7 @@
 
 mod parts;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -15,6 +16,7 @@ use highwater_proto::v1::position::At;
 use highwater_routing::extensions::{STREAM_OFFSET, invalid_argument};
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
+use highwater_routing::selector::Selector;
 use highwater_routing::table::Value;
 use highwater_routing::topology::{Queue, age_ms, no_queue};
 use highwater_runtime::admission::BytePermit;
@@ -33,17 +35,35 @@ const FORWARDED_PARTITIONS_MAX: u32 = 16;
 const WAIT_MS: u32 = 2_000;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// A message with the permit of its delivery.
-type Next = (Arc<Message>, Option<BytePermit>);
+/// What a consumer gets from its stream.
+pub(super) enum Streamed {
+    /// A message with the permit of its delivery.
+    Message(Arc<Message>, Option<BytePermit>),
+    /// It has got everything that the stream had when it began to drain.
+    End,
+}
 
 #[derive(Debug)]
 pub(super) struct StreamConsumer {
     pub(super) id: ConsumerId,
-    pub(super) unacked: u16,
     parts: mpsc::Receiver<Result<Part>>,
     current: Part,
     wants_part: watch::Sender<bool>,
     has_asked: bool,
+    /// The number of the last drain, and whether that goes on.
+    drains: watch::Sender<u64>,
+    is_draining: bool,
+}
+
+/// Without credit, only acks can keep a stream from sending its whole log at once.
+pub(super) fn check_acks_of_stream(queue: &Queue, request: &Consume, prefetch: u16) -> Result<()> {
+    if !request.needs_ack && !request.is_exclusive {
+        return Err(Misuse::StreamWithoutAcks(queue).into());
+    }
+    if prefetch == 0 && !request.is_exclusive {
+        return Err(Misuse::StreamWithoutPrefetch(queue).into());
+    }
+    Ok(())
 }
 
 impl StreamConsumer {
@@ -52,49 +72,56 @@ impl StreamConsumer {
         queue: &Arc<Queue>,
         id: ConsumerId,
         request: &Consume,
-        prefetch: u16,
+        selector: Option<Selector>,
     ) -> Result<Self> {
-        if !request.needs_ack || request.is_exclusive {
-            let misuse = if request.is_exclusive { Misuse::ExclusiveOnStream } else { Misuse::StreamWithoutAcks };
-            return Err(misuse(queue).into());
-        }
-        if prefetch == 0 {
-            return Err(Misuse::StreamWithoutPrefetch(queue).into());
+        if request.is_exclusive {
+            return Err(Misuse::ExclusiveOnStream(queue).into());
         }
         let (sender, parts) = mpsc::channel(1);
         let wants_part = watch::Sender::new(false);
+        let (drains, asked) = watch::channel(0);
         let reader = Reader {
             service: service.clone(),
             queue: Arc::clone(queue),
+            selector: selector.map(Arc::new),
             parts: sender,
             wants_part: wants_part.clone(),
             turn: Semaphore::new(1),
+            passed: watch::Sender::default(),
         };
         let starts = reader.starts(request.arguments.get(STREAM_OFFSET)).await?;
-        service.shutdown.spawn(reader.run(starts));
-        Ok(Self { id, unacked: 0, parts, current: Part::default(), wants_part, has_asked: false })
+        service.shutdown.spawn(reader.run(starts, asked));
+        Ok(Self { id, parts, current: Part::default(), wants_part, has_asked: false, drains, is_draining: false })
     }
 
-    /// Returns the next message that the prefetch allows; `None` when the stream is deleted.
+    pub(super) fn set_draining(&mut self, is_draining: bool) {
+        self.is_draining = is_draining;
+        if is_draining {
+            self.drains.send_modify(|number| *number += 1);
+        }
+    }
+
+    /// Returns `None` when the stream is deleted.
     pub(super) fn poll_next(
         &mut self,
         context: &mut Context<'_>,
-        prefetch: u16,
         memory: &mut Reservation,
-    ) -> Poll<Option<Result<Next>>> {
-        while self.unacked < if prefetch == 0 { u16::MAX } else { prefetch } {
+    ) -> Poll<Option<Result<Streamed>>> {
+        loop {
             if let Some(next) = self.current.messages.front() {
                 let permit = ready!(memory.poll_take(context, next.size()));
-                self.unacked += 1;
-                return Poll::Ready(self.current.take().map(|message| Ok((message, permit))));
+                return Poll::Ready(self.current.take().map(|message| Ok(Streamed::Message(message, permit))));
             }
             if !std::mem::replace(&mut self.has_asked, true) {
                 self.wants_part.send_replace(true);
             }
             let Some(part) = ready!(self.parts.poll_recv(context)) else { return Poll::Ready(None) };
-            (self.current, self.has_asked) = (part?, false);
+            self.current = part?;
+            self.has_asked = false;
+            if self.is_draining && self.current.ends_drain == Some(*self.drains.borrow()) {
+                return Poll::Ready(Some(Ok(Streamed::End)));
+            }
         }
-        Poll::Pending
     }
 }
 
@@ -102,11 +129,14 @@ impl StreamConsumer {
 struct Reader {
     service: AmqpService,
     queue: Arc<Queue>,
+    selector: Option<Arc<Selector>>,
     parts: mpsc::Sender<Result<Part>>,
     /// Set by the consumer when it has credit and no message.
     wants_part: watch::Sender<bool>,
     /// The partitions take turns, so that one batch at a time is decompressed.
     turn: Semaphore,
+    /// For each partition, the offset before which everything is passed on.
+    passed: watch::Sender<BTreeMap<u32, i64>>,
 }
 
 impl Reader {
@@ -139,7 +169,7 @@ impl Reader {
             .collect())
     }
 
-    async fn run(self, mut offsets: Vec<i64>) {
+    async fn run(self, mut offsets: Vec<i64>, drains: watch::Receiver<u64>) {
         let read = async {
             loop {
                 // Partitions that were added are read from their start.
@@ -151,6 +181,7 @@ impl Reader {
         };
         let ended: Result<()> = tokio::select! {
             ended = read => ended,
+            Err(refusal) = self.answer_drains(drains) => Err(refusal),
             () = self.parts.closed() => return,
         };
         if let (Err(refusal), Ok(_)) = (ended, self.topic()) {
@@ -158,9 +189,23 @@ impl Reader {
         }
     }
 
+    /// Tells the consumer each time that it has got all that the stream had when it asked.
+    async fn answer_drains(&self, mut drains: watch::Receiver<u64>) -> Result<()> {
+        while drains.changed().await.is_ok() {
+            let ends_drain = Some(*drains.borrow_and_update());
+            let ends = self.starts(None).await?;
+            let is_passed =
+                |passed: &BTreeMap<u32, i64>| (0..).zip(&ends).all(|(at, end)| passed.get(&at) >= Some(end));
+            let _never_closed = self.passed.subscribe().wait_for(is_passed).await.map(drop);
+            let _gone = self.parts.send(Ok(Part { ends_drain, ..Part::default() })).await;
+        }
+        Ok(())
+    }
+
     /// Reads a partition for as long as the topic has `count` of them.
     async fn follow(&self, partition: u32, count: u32, next: &mut i64) -> Result<()> {
         while let Some(topic) = Some(self.topic()?).filter(|topic| topic.partition_count() == count) {
+            self.passed.send_modify(|passed| _ = passed.insert(partition, *next));
             let request = v1::ReadRequest {
                 topic: topic.name.to_string(),
                 partition,

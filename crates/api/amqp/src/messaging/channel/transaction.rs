@@ -1,33 +1,43 @@
-//! Transactions of a channel: publications and settlements wait for a commit.
-//!
-//! A commit is not atomic. It stores the publications before the acks, so a failure in between repeats work and loses none.
+//! The open transactions of a channel: publications and settlements wait in the node's memory for a commit.
 
 use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::Budget;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_runtime::admission::ByteBudget;
-use highwater_types::shares::{MEMORY_IS_SHORT, MemoryState};
+use highwater_types::shares::MEMORY_IS_SHORT;
 
 use super::deliveries::Origin;
 use super::publish::Outgoing;
 use super::{Channel, Settlement};
+use crate::AmqpService;
 use crate::messaging::{MEMORY_SHARE_BYTES, Result};
 
-/// The memory for the tracking of copies at which a commit waits until they are stored.
-const OWED_BYTES_MAX: usize = 4 << 20;
+/// The most messages that one transaction settles. Its coordinator stores their acks in one entry.
+const SETTLED_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Transaction {
-    publications: Vec<Outgoing>,
+pub struct Transaction {
+    pub(super) publications: Vec<Outgoing>,
     bytes: usize,
-    settlements: Vec<(Vec<(u64, Origin)>, Settlement)>,
+    /// The messages by their tags, in the order in which the client has settled them.
+    pub(super) settlements: Vec<(Vec<(u64, Origin)>, Settlement)>,
+    settled_count: usize,
+}
+
+/// The reason why a commit has not succeeded.
+#[derive(Debug)]
+pub enum Uncommitted {
+    RolledBack(Refusal),
+    /// The transaction counts either as a whole, or not at all.
+    Unknown(Refusal),
 }
 
 impl Transaction {
-    pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget, state: MemoryState) -> Result<()> {
-        if !state.allows(memory.held(), memory.total()) {
+    pub(super) fn add(&mut self, mut outgoing: Outgoing, service: &AmqpService) -> Result<()> {
+        let memory = service.budget(Budget::MessagesInMemory);
+        if !service.router.shortage().state().allows(memory.held(), memory.total()) {
             let text = format!("the transaction takes no more messages, because {MEMORY_IS_SHORT}");
             return Err(Refusal::new(RefusalKind::ResourceLimit, text));
         }
@@ -41,15 +51,24 @@ impl Transaction {
             );
             Refusal::new(RefusalKind::ResourceLimit, text)
         })?;
-        outgoing.publish.permits.push(permit);
+        outgoing.permits.push(permit);
         self.publications.push(outgoing);
         Ok(())
     }
 
-    pub(super) fn settle(&mut self, settled: Vec<(u64, Origin)>, settlement: Settlement) {
-        if !settled.is_empty() {
-            self.settlements.push((settled, settlement));
+    /// Keeps the messages also if they are too many, so that a rollback finds them.
+    pub(super) fn settle(&mut self, settled: Vec<(u64, Origin)>, settlement: Settlement) -> Result<()> {
+        self.settled_count += settled.len();
+        match self.settlements.last_mut() {
+            Some((earlier, same)) if *same == settlement => earlier.extend(settled),
+            _ if settled.is_empty() => {}
+            _ => self.settlements.push((settled, settlement)),
         }
+        if self.settled_count > SETTLED_MAX {
+            let text = format!("a transaction may settle {SETTLED_MAX} messages; commit more often");
+            return Err(Refusal::new(RefusalKind::ResourceLimit, text));
+        }
+        Ok(())
     }
 }
 
@@ -64,44 +83,25 @@ impl Channel {
         Ok(())
     }
 
-    /// Carries out the transaction, and waits until it is stored.
+    /// Carries out the transaction of such a channel, and waits until it is stored.
     pub fn commit(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let Transaction { publications, settlements, .. } = self.end_transaction()?;
-            self.check_events()?;
-            self.confirms.has_refusal = false;
-            self.store_in_rounds(publications).await;
-            if self.confirms.has_refusal {
-                return Err(Misuse::PartialCommit.into());
-            }
-            self.check_events()?;
-            settlements.into_iter().for_each(|(settled, settlement)| self.apply(settled, settlement));
-            self.links.until_settled().await
+            let transaction = self.end_transaction()?;
+            let committed = self.commit_transaction(transaction).await;
+            committed.map_err(|(Uncommitted::RolledBack(refusal) | Uncommitted::Unknown(refusal))| refusal)
         })
     }
 
-    /// Stops early if the channel has failed.
-    async fn store_in_rounds(&mut self, publications: Vec<Outgoing>) {
-        let mut owed_bytes = 0;
-        for outgoing in publications {
-            self.send(outgoing);
-            owed_bytes += self.owed_bytes;
-            if owed_bytes >= OWED_BYTES_MAX {
-                owed_bytes = 0;
-                self.until_stored().await;
-                if self.check_events().is_err() {
-                    return;
-                }
-            }
-        }
-        self.until_stored().await;
-    }
-
-    /// Drops the publications of the transaction. Its messages are unacked again, and stay with the channel.
+    /// Drops the publications of that transaction. Its messages are unacked again, and stay with the channel.
     pub fn rollback(&mut self) -> Result<()> {
         let settlements = self.end_transaction()?.settlements;
         self.deliveries.unacked.extend(settlements.into_iter().flat_map(|(settled, _)| settled));
         Ok(())
+    }
+
+    /// Drops the publications of a transaction, and returns its messages to their queues as failed deliveries.
+    pub fn abort(&mut self, transaction: Transaction) {
+        self.apply(transaction.settlements.into_iter().flat_map(|(settled, _)| settled).collect(), Settlement::Requeue);
     }
 
     fn end_transaction(&mut self) -> Result<Transaction> {

@@ -13,6 +13,11 @@ use tokio::time::Instant;
 use crate::messaging::reservation::Reservation;
 
 pub(super) type Key = (LinkId, ConsumerId);
+/// Names the consumers that want the same messages.
+pub(super) type Class = u64;
+
+/// The class of the consumers without a selector.
+pub(super) const ALL_MESSAGES: Class = 0;
 
 #[derive(Default)]
 struct Holder {
@@ -21,6 +26,8 @@ struct Holder {
     window_used: usize,
     memory: Reservation,
     held: Lent,
+    /// The messages whose acks are part of a commit.
+    entrusted: Vec<AckToken>,
 }
 
 impl Holder {
@@ -31,11 +38,18 @@ impl Holder {
 
 struct Consumer {
     subscription: Subscription,
+    class: Class,
     unsettled: usize,
     /// The tick of its subscription.
     joined: u64,
     /// The tick of its last delivery.
     served: u64,
+}
+
+impl Consumer {
+    fn is_served(&self, key: Key, only: Option<Key>) -> bool {
+        self.subscription.is_browser || only.is_none_or(|only| only == key)
+    }
 }
 
 #[derive(Default)]
@@ -77,12 +91,42 @@ impl Consumers {
     /// Forgets a link with its consumers, and returns the messages that it had.
     pub(super) fn detach(&mut self, link: LinkId) -> Vec<AckToken> {
         self.consumers.extract_if((link, 0)..=(link, ConsumerId::MAX), |_, _| true).for_each(drop);
-        self.holders
-            .remove(&link)
-            .into_iter()
-            .flat_map(|holder| std::mem::take(&mut holder.held.lock().messages).into_values())
-            .map(|(token, _)| token)
-            .collect()
+        let Some(Holder { held, mut entrusted, .. }) = self.holders.remove(&link) else { return Vec::new() };
+        entrusted.extend(std::mem::take(&mut held.lock().messages).into_values().map(|(token, _)| token));
+        entrusted
+    }
+
+    /// Takes messages from a link for its commit, and returns their tokens; `None` unless it has them all.
+    pub(super) fn entrust(&mut self, link: LinkId, offsets: &[Offset], now: Instant) -> Option<Vec<AckToken>> {
+        if !offsets.iter().all(|offset| self.has(link, *offset)) {
+            return None;
+        }
+        let tokens: Vec<AckToken> = offsets.iter().filter_map(|offset| self.release(link, *offset, now)).collect();
+        self.holders.get_mut(&link)?.entrusted.extend(&tokens);
+        Some(tokens)
+    }
+
+    pub(super) fn take_entrusted(&mut self, link: LinkId) -> Vec<AckToken> {
+        self.holders.get_mut(&link).map(|holder| std::mem::take(&mut holder.entrusted)).unwrap_or_default()
+    }
+
+    pub(super) fn has(&self, link: LinkId, offset: Offset) -> bool {
+        self.holders.get(&link).is_some_and(|holder| holder.held.lock().messages.contains_key(&offset))
+    }
+
+    /// Returns what a consumer has asked for, with its class.
+    pub(super) fn get(&self, key: Key) -> Option<(&Subscription, Class)> {
+        self.consumers.get(&key).map(|consumer| (&consumer.subscription, consumer.class))
+    }
+
+    /// Returns the classes that have consumers, and whether one of these has room.
+    pub(super) fn classes(&self) -> BTreeMap<Class, bool> {
+        let mut classes = BTreeMap::new();
+        let only = self.only_active();
+        for (key, consumer) in &self.consumers {
+            *classes.entry(consumer.class).or_default() |= consumer.is_served(*key, only) && self.room(*key) > 0;
+        }
+        classes
     }
 
     pub(super) fn set_prefetch(&mut self, link: LinkId, count: usize) {
@@ -131,19 +175,16 @@ impl Consumers {
     }
 
     /// Adds a consumer, unless it or an existing one is exclusive.
-    pub(super) fn subscribe(&mut self, link: LinkId, subscription: Subscription) -> bool {
+    pub(super) fn subscribe(&mut self, link: LinkId, subscription: Subscription, class: Class) -> bool {
         let conflicts = |other: &Consumer| subscription.is_exclusive || other.subscription.is_exclusive;
-        if self.consumers.values().next().is_some_and(conflicts) {
+        let first = self.consumers.values().find(|other| !other.subscription.is_browser);
+        if !subscription.is_browser && first.is_some_and(conflicts) {
             return false;
         }
         self.tick += 1;
-        let consumer = Consumer {
-            subscription,
-            unsettled: 0,
-            joined: self.tick,
-            served: self.first_turn(link, subscription.consumer),
-        };
-        self.consumers.insert((link, subscription.consumer), consumer);
+        let key = (link, subscription.consumer);
+        let served = self.first_turn(link, subscription.consumer);
+        self.consumers.insert(key, Consumer { subscription, class, unsettled: 0, joined: self.tick, served });
         true
     }
 
@@ -173,8 +214,8 @@ impl Consumers {
         self.consumers.remove(&key);
     }
 
-    /// Notes that a link has a message, which takes `bytes` of its window.
-    pub(super) fn hold(&mut self, key: Key, token: AckToken, bytes: usize, now: Instant) {
+    /// Notes that a link has a message.
+    pub(super) fn hold(&mut self, key: Key, token: AckToken, now: Instant) {
         self.consumers.entry(key).and_modify(|consumer| consumer.unsettled += 1);
         if let Some(holder) = self.holders.get_mut(&key.0) {
             let mut held = holder.held.lock();
@@ -182,13 +223,13 @@ impl Consumers {
                 held.settled_at = Some(now);
             }
             held.messages.insert(token.offset, (token, key.1));
-            holder.window_used += bytes;
         }
-        self.last_bytes = bytes;
     }
 
-    /// Notes that a consumer was sent a message.
-    pub(super) fn use_credit(&mut self, key: Key) {
+    /// Notes that a consumer was sent a message, which takes `bytes` of the window of its link.
+    pub(super) fn count_delivery(&mut self, key: Key, bytes: usize) {
+        self.holders.entry(key.0).and_modify(|holder| holder.window_used += bytes);
+        self.last_bytes = bytes;
         if let Some(credit) = self.consumers.get_mut(&key).and_then(|consumer| consumer.subscription.credit.as_mut()) {
             *credit = credit.saturating_sub(1);
         }
@@ -209,15 +250,30 @@ impl Consumers {
         Some(token)
     }
 
-    /// Begins a round of deliveries, and returns about how many messages the consumers can take.
-    pub(super) fn begin_round(&mut self) -> usize {
+    /// Returns the consumer that gets all messages, if only one may.
+    fn only_active(&self) -> Option<Key> {
+        if !self.is_single_active {
+            return None;
+        }
         // A consumer that returns from a frozen node must not work beside the one that has replaced it.
         let seniority =
             |(_, consumer): &(&Key, &Consumer)| (consumer.unsettled == 0, consumer.subscription.since, consumer.joined);
-        let only = self.is_single_active.then(|| self.consumers.iter().min_by_key(seniority)).flatten();
+        let taking = self.consumers.iter().filter(|(_, consumer)| !consumer.subscription.is_browser);
+        taking.min_by_key(seniority).map(|(key, _)| *key)
+    }
+
+    /// Returns whether a consumer gets nothing, because another one is the single active one.
+    pub(super) fn is_passive(&self, key: Key) -> bool {
+        self.consumers.get(&key).is_some_and(|consumer| !consumer.is_served(key, self.only_active()))
+    }
+
+    /// Begins a round of deliveries to a class, and returns about how many messages its consumers can take.
+    pub(super) fn begin_round(&mut self, class: Class) -> usize {
+        let only = self.only_active();
         self.turns.clear();
         let mut total = 0;
-        for (key, consumer) in self.consumers.iter().filter(|(key, _)| only.is_none_or(|(only, _)| only == *key)) {
+        for (key, consumer) in self.consumers.iter().filter(|(key, it)| it.class == class && it.is_served(**key, only))
+        {
             let room = self.room(*key);
             total += room;
             self.turns.extend((room > 0).then_some((consumer.subscription.priority, Reverse(consumer.served), *key)));
@@ -238,7 +294,7 @@ impl Consumers {
         }
     }
 
-    fn room(&self, key: Key) -> usize {
+    pub(super) fn room(&self, key: Key) -> usize {
         const SMALLEST_BYTES: usize = 256;
         let (Some(holder), Some(consumer)) = (self.holders.get(&key.0), self.consumers.get(&key)) else { return 0 };
         let in_window = WINDOW_BYTES.saturating_sub(holder.window_used).div_ceil(self.last_bytes.max(SMALLEST_BYTES));
@@ -262,10 +318,8 @@ mod tests {
         let mut consumers = Consumers::new(is_single_active, PartitionId::new(0));
         for (link, &(prefetch, priority, since)) in (0..).zip(links) {
             consumers.attach(link, link, Lent::default(), prefetch, Reservation::default());
-            assert!(consumers.subscribe(
-                link,
-                Subscription { consumer: 1, needs_ack: true, is_exclusive: false, priority, since, credit: None }
-            ));
+            let subscription = Subscription { consumer: 1, needs_ack: true, priority, since, ..Default::default() };
+            assert!(consumers.subscribe(link, subscription, ALL_MESSAGES));
         }
         consumers
     }
@@ -275,12 +329,13 @@ mod tests {
     }
 
     fn deliver(consumers: &mut Consumers, offsets: std::ops::Range<u64>, bytes: usize) -> Vec<LinkId> {
-        consumers.begin_round();
+        consumers.begin_round(ALL_MESSAGES);
         let one = |offset| {
             let key = consumers.next_turn()?;
             let token =
                 AckToken { offset: Offset::new(offset)?, nonce: Default::default(), serial: Default::default() };
-            consumers.hold(key, token, bytes, now());
+            consumers.hold(key, token, now());
+            consumers.count_delivery(key, bytes);
             Some(key.0)
         };
         offsets.map_while(one).collect()
@@ -302,7 +357,7 @@ mod tests {
             let mut consumers = Consumers::new(false, PartitionId::new(partition));
             for link in 0..4 {
                 consumers.attach(link, link, Lent::default(), 0, Reservation::default());
-                consumers.subscribe(link, Subscription { consumer: 1, ..Subscription::default() });
+                consumers.subscribe(link, Subscription { consumer: 1, ..Subscription::default() }, ALL_MESSAGES);
             }
             let served = deliver(&mut consumers, 0..4, 10);
             assert_eq!(BTreeSet::from_iter(&served).len(), 4);
@@ -341,7 +396,7 @@ mod tests {
         assert_eq!(consumers.detach(1).len(), 2);
         assert_eq!(deliver(&mut consumers, 0..2, 10), [0, 0]);
         consumers.attach(1, 1, Lent::default(), 0, Reservation::default());
-        assert!(consumers.subscribe(1, Subscription { since: 10, ..Subscription::default() }));
+        assert!(consumers.subscribe(1, Subscription { since: 10, ..Subscription::default() }, ALL_MESSAGES));
         assert_eq!(deliver(&mut consumers, 2..3, 10), [0], "the oldest one waits until the other has settled");
     }
 }

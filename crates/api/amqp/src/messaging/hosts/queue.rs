@@ -2,12 +2,15 @@
 //! settlements together, delivers, and then answers the calls.
 
 mod deliver;
+mod exhaust;
 mod lifetime;
 mod limits;
 mod partitions;
 mod policies;
 mod seal;
+mod select;
 mod settle;
+mod subscribe;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -22,13 +25,16 @@ use highwater_routing::topology::Queue;
 use highwater_types::{Offset, PartitionId};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
+use self::exhaust::Exhausting;
 use self::lifetime::Lifetime;
 use self::partitions::Partitions;
 use self::seal::Seals;
+use self::select::Selecting;
 use self::settle::Settlements;
 use super::CHECK_INTERVAL;
 use super::attached::Attached;
 use super::consumers::Consumers;
+use super::groups::Groups;
 use super::length::Sizes;
 use super::rates::Rate;
 use super::store::Store;
@@ -46,6 +52,9 @@ pub(super) struct QueueHost<'a> {
     links: &'a mut Attached,
     store: Store,
     consumers: Consumers,
+    groups: Groups,
+    selecting: Selecting,
+    exhausting: Exhausting,
     settlements: Settlements,
     dead_letters: Mover,
     sizes: Sizes,
@@ -87,6 +96,9 @@ impl<'a> QueueHost<'a> {
             dead_letters: Mover::new(service, store.queue.clone(), Rule::Exchange(Arc::clone(&queue), partition)),
             store,
             consumers: Consumers::new(queue.options.is_single_active, partition),
+            groups: Groups::default(),
+            selecting: Selecting::default(),
+            exhausting: Exhausting::default(),
             settlements: Settlements::default(),
             sizes: Sizes::new(&queue.options),
             lifetime: Lifetime::new(now, service.clock.lead()),
@@ -118,12 +130,19 @@ impl<'a> QueueHost<'a> {
         loop {
             self.now = self.service.clock.instant();
             self.claims_until.take_if(|until| *until <= self.now);
+            self.store.news.may_have_ready |= self.exhausting.asks_again_at.take_if(|at| *at <= self.now).is_some();
             let incoming = self.take_requests().await?;
             // A get would wait behind the sync of the ack before it.
             let needs_settlements = self.calls.iter().any(|(_, call, _)| !matches!(call, Call::Get {}));
             self.flush_settlements(!incoming.is_empty() || needs_settlements).await?;
             self.store_publications(incoming).await?;
             self.deliver().await?;
+            if !self.selecting.selections.is_empty() {
+                Box::pin(self.serve_selections()).await?;
+            }
+            if !self.exhausting.requests.is_empty() {
+                Box::pin(self.report_exhausted()).await?;
+            }
             self.drop_excess().await?;
             if self.links.is_stopped || self.is_over().await? {
                 return Ok(());
@@ -138,9 +157,10 @@ impl<'a> QueueHost<'a> {
             self.dead_letters.advance().await?;
             let due = [self.claims_until, self.settlements.due, self.seals.next_end(), self.next_check()]
                 .into_iter()
+                .chain([self.exhausting.asks_again_at, self.next_review()])
                 .flatten()
                 .min();
-            let has_more = self.room() > 0;
+            let has_more = self.room() > 0 || self.selecting.has_more;
             poll_fn(|context| self.poll_work(context, timer.as_mut(), due, has_more)).await?;
             tokio::task::coop::consume_budget().await;
         }
@@ -155,8 +175,9 @@ impl<'a> QueueHost<'a> {
         has_more: bool,
     ) -> Poll<Result<()>> {
         self.settlements.confirm(context, self.links)?;
-        let has_news =
-            self.store.poll_news(context, self.links)?.is_ready() | self.dead_letters.poll_step(context)?.is_ready();
+        let has_news = self.store.poll_news(context, self.links)?.is_ready()
+            | self.dead_letters.poll_step(context)?.is_ready()
+            | self.poll_selections(context)?.is_ready();
         if self.consumers.poll_memory(context).is_ready()
             || self.poll_download(context).is_ready()
             || has_more
@@ -191,9 +212,21 @@ impl<'a> QueueHost<'a> {
                 Request::Prefetch { count } => self.consumers.set_prefetch(link, count),
                 Request::Taken { bytes } => self.consumers.taken(link, bytes),
                 Request::Call(call) => self.begin_call(link, call),
-                Request::Cancel { consumer } => self.consumers.cancel((link, consumer)),
+                Request::Cancel { consumer } => self.cancel((link, consumer)),
                 Request::Extend(subscription) => self.subscribe_again(link, subscription),
-                Request::Credit { consumer, credit } => self.consumers.set_credit((link, consumer), credit),
+                Request::Credit { consumer, credit } => {
+                    self.consumers.set_credit((link, consumer), credit);
+                    self.exhausting.requests.remove(&(link, consumer));
+                }
+                Request::Exhaust { consumer, number } => self.begin_exhausting((link, consumer), number),
+                Request::Annotate { offset, annotations, delay_ms } => {
+                    Box::pin(self.annotate(link, offset, annotations, delay_ms)).await?;
+                }
+                Request::EndCommit { is_committed } => {
+                    // The publications before it were all answered.
+                    self.store.end_commit(link, is_committed)?;
+                    self.settle_entrusted(link, is_committed);
+                }
                 Request::Ask { .. } => {}
                 Request::Detach {} => {
                     self.calls.retain(|(caller, ..)| *caller != link);
@@ -207,13 +240,19 @@ impl<'a> QueueHost<'a> {
 
     /// Does the part of a call that has to precede the deliveries of this round.
     fn begin_call(&mut self, link: LinkId, call: Call) {
-        match call {
+        match &call {
+            Call::Entrust { offsets } => {
+                let tokens = self.consumers.entrust(link, offsets, self.now);
+                let is_refused = tokens.is_none();
+                let answer = Answer { is_refused, tokens: tokens.unwrap_or_default(), ..Answer::default() };
+                return self.links.send(link, Notice::Answer(answer));
+            }
             Call::Subscribe(subscription) => {
-                let is_refused = !self.consumers.subscribe(link, subscription);
+                let is_refused = !self.subscribe(link, subscription.clone());
                 self.links.send(link, Notice::Answer(Answer { is_refused, ..Answer::default() }));
                 return self.tell_partitions(link);
             }
-            Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
+            Call::Cancel { consumer } => self.cancel((link, *consumer)),
             Call::Leave {} => self.leave(link),
             Call::Seal {} => self.seals.add(link, self.now),
             Call::Unseal {} => self.seals.remove(link),
@@ -262,7 +301,8 @@ impl<'a> QueueHost<'a> {
                     self.calls.push((link, call, since));
                     continue;
                 }
-                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} | Call::Drain {} | Call::Unseal {} => {}
+                Call::Subscribe(_) | Call::Cancel { .. } | Call::Entrust { .. } => {}
+                Call::Leave {} | Call::Drain {} | Call::Unseal {} => {}
             }
             self.links.send(link, Notice::Answer(answer));
         }

@@ -7,12 +7,14 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
+use futures_util::future::BoxFuture;
 use highwater_api_core::Result;
 use highwater_api_queues::{Body, LocalQueue, Presence, Records, Taken};
-use highwater_api_relay::protocol::QueueStatus;
-use highwater_groups::queue::Terms;
+use highwater_api_relay::protocol::{LinkId, QueueStatus};
+use highwater_groups::queue::{Message as Head, Stall, Terms};
+use highwater_routing::message::Message;
 use highwater_routing::topology::{Home, Queue};
-use highwater_types::{Offset, PartitionId, Timestamp, TopicPartition};
+use highwater_types::{Offset, OffsetRange, PartitionId, Timestamp, TopicPartition};
 use tokio::time::Instant;
 
 use self::log::LogStore;
@@ -36,6 +38,8 @@ pub(super) struct Store {
     records: Records,
     shown: (usize, Option<Presence>),
     pub(super) news: News,
+    /// True if the engine had not scanned the whole log when it last had no more messages.
+    pub(super) is_unscanned: bool,
 }
 
 enum Medium {
@@ -63,6 +67,7 @@ impl Store {
             records: Records::default(),
             shown: (0, None),
             news: News { may_have_ready: true, has_deaths: true },
+            is_unscanned: false,
         })
     }
 
@@ -108,9 +113,40 @@ impl Store {
         }
     }
 
-    /// Returns the number of publications that have passed the length limit, and wait for memory.
+    /// Returns the number of publications that have passed the length limit, and wait for memory or for a commit.
     pub(super) fn admitted(&self) -> u64 {
-        if let Medium::Memory(memory) = &self.medium { memory.held_back.len() as u64 } else { 0 }
+        match &self.medium {
+            Medium::Log(log) => {
+                let handle = &log.writer.replica.handle;
+                let stable = handle.last_stable();
+                handle.holes().records(OffsetRange::new(stable, handle.watermarks().committed.max(stable)))
+            }
+            Medium::Memory(memory) => (memory.held_back.len() + memory.staged.len()) as u64,
+        }
+    }
+
+    /// Stores or drops what a link has staged in memory. A partition learns the outcome from the coordinator.
+    pub(super) fn end_commit(&mut self, link: LinkId, is_committed: bool) -> Result<()> {
+        match &mut self.medium {
+            Medium::Log(_) => Ok(()),
+            Medium::Memory(memory) => memory.end_commit(link, is_committed),
+        }
+    }
+
+    pub(super) fn topic_name(&self) -> Option<&str> {
+        if let Medium::Log(log) = &self.medium { Some(log.writer.replica.topic.name.as_str()) } else { None }
+    }
+
+    /// Resolves when the log has grown. Only the host itself adds to a queue in memory.
+    pub(super) fn growth(&self) -> Option<BoxFuture<'static, ()>> {
+        let Medium::Log(log) = &self.medium else { return None };
+        let mut committed = log.writer.replica.handle.committed();
+        committed.mark_unchanged();
+        Some(Box::pin(async move {
+            if committed.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }))
     }
 
     /// Notes that a consumer waits, has got a new message, or has finished one.
@@ -174,7 +210,21 @@ impl Store {
     pub(super) async fn hold(&mut self, max: usize) -> Result<(Taken, Vec<Body>)> {
         let taken = self.queue.take(max, &Terms::held(), &mut self.records).await?;
         self.news.may_have_ready = taken.stall.is_none();
+        self.is_unscanned = taken.stall == Some(Stall::Unscanned);
         Ok((taken, self.records.take()))
+    }
+
+    /// Does the same for those of some messages that are deliverable.
+    pub(super) async fn hold_among(&mut self, max: usize, among: Vec<Head>) -> Result<(Taken, Vec<Body>)> {
+        // The records that were read ahead for the other consumers stay.
+        let mut records = Records::scattered();
+        let taken = self.queue.take_among(max, among, &mut records).await?;
+        Ok((taken, records.take()))
+    }
+
+    /// Reads a message without leasing it. Does not wait for the bucket.
+    pub(super) async fn message(&mut self, offset: Offset, queue: &str) -> Result<Option<Arc<Message>>> {
+        Ok(self.records.read(&self.queue, offset, &[]).await?.map(|body| body.into_message(queue)))
     }
 
     /// Returns the counts that the engine knows.

@@ -14,15 +14,19 @@ use highwater_api_core::{ApiError, Result};
 use highwater_api_log::append::{AppendOptions, Offered, PendingAppend, Room};
 use highwater_api_log::appender::{Appender, Fill, Record, Shape};
 use highwater_api_log::local_replica::LocalReplica;
+use highwater_api_log::transactions::Admission;
 use highwater_api_queues::FROM_SOURCE;
 use highwater_api_relay::protocol::{LinkId, Publication, Stored, WhenFull};
 use highwater_broker::planted::{Bug, is_planted};
 use highwater_broker::raft::ProposalGuard;
+use highwater_groups::queue::Priority;
+use highwater_groups::transaction::Transaction;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
+use highwater_types::batch::ProducerStamp;
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
-use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Sequence, Timestamp, TopicPartition};
 
 use super::attached::{Attached, Receipt};
 use super::duplicates::{PUBLICATION, id_of};
@@ -32,6 +36,14 @@ use crate::AmqpService;
 
 /// The size at which a batch is closed. A reader of one message decodes its whole batch.
 const BATCH_BYTES: usize = 128 << 10;
+
+/// The refusals of a batch whose transaction has timed out, or has lost an earlier batch.
+const OF_TRANSACTION: [ErrorCode; 4] = [
+    ErrorCode::TransactionNotOpen,
+    ErrorCode::ProducerFenced,
+    ErrorCode::OutOfOrderSequence,
+    ErrorCode::UnknownProducer,
+];
 
 /// A publication, with what the options of its queue make of it.
 pub(super) struct Incoming {
@@ -63,6 +75,7 @@ impl Incoming {
         let message = &publication.message;
         let ttl_ms = ttl_ms_of(message, options);
         let priority = match (options.max_priority, message.properties.priority) {
+            (Some(max), None) if message.properties.original.is_some() => Some(Priority::DEFAULT.get().min(max)),
             (Some(max), given) => Some(given.unwrap_or(0).min(max)),
             (None, Some(given)) if options.kind == QueueKind::Quorum => Some(given.min(PRIORITY_LEVEL_MAX)),
             (None, _) => None,
@@ -81,6 +94,12 @@ impl Incoming {
     /// Returns its link if it comes from the log of another queue.
     fn mover(&self) -> Option<LinkId> {
         (self.publication.when_full == WhenFull::Overdraw).then_some(self.link)
+    }
+
+    /// Returns its transaction, and the number of the earlier records of that in the partition.
+    fn transaction(&self) -> Option<(&Transaction, u32)> {
+        let staging = self.publication.staging.as_ref()?;
+        Some((staging.transaction.as_ref()?, staging.position))
     }
 
     pub(super) fn deliver_at(&self, now: Timestamp) -> Option<Timestamp> {
@@ -177,6 +196,12 @@ impl LogWriter {
                 incoming.extract_if(.., |one| one.waits_for_room()).for_each(|one| self.held_back.push(one, links));
             }
         }
+        // The search for duplicates does not see the records of an open transaction.
+        for repeated in incoming.extract_if(.., |one| one.publication.stamp.is_repeated && one.transaction().is_some())
+        {
+            let reason = format!("the leader of topic '{}' has changed", self.replica.topic.name);
+            links.confirm(&[repeated.receipt()], &Stored::Interrupted { reason, lacks_room: false });
+        }
         self.remove_duplicates(incoming, links).await
     }
 
@@ -201,6 +226,10 @@ impl LogWriter {
 
     /// Returns the rules for a batch that begins with this publication.
     fn room_for(&mut self, first: &Incoming) -> Room {
+        if first.transaction().is_some() {
+            // Its sequences keep a transaction in order.
+            return Room::default();
+        }
         let Some(link) = first.mover() else { return Room { is_move: false, guard: Some(self.guard.clone()) } };
         if first.publication.sequence == 0 {
             self.move_guards.remove(&link);
@@ -208,12 +237,14 @@ impl LogWriter {
         Room { is_move: true, guard: Some(self.move_guards.entry(link).or_default().clone()) }
     }
 
-    /// Returns how many of these messages go into the next batch. Those of each mover get batches of their own.
+    /// Returns how many of these messages go into the next batch. Those of each mover and of each transaction get batches of
+    /// their own.
     fn next_batch(&self, messages: &[Incoming]) -> Fill {
         // A record has the headers of its message twice, and once as text.
         let bytes_max = BATCH_BYTES.min(self.replica.message_bytes_max() / 8);
-        let mover = messages.first().and_then(Incoming::mover);
-        let shapes = messages.iter().take_while(|one| one.mover() == mover).map(|one| self.shape_of(one));
+        let source = |one: &Incoming| (one.mover(), one.transaction().map(|(transaction, _)| transaction.producer));
+        let first = messages.first().map(source);
+        let shapes = messages.iter().take_while(|one| Some(source(one)) == first).map(|one| self.shape_of(one));
         Fill::of_first(shapes, bytes_max)
     }
 
@@ -246,8 +277,15 @@ impl LogWriter {
     }
 
     /// Queues the open batch at the partition. An error that ends the host does so before a later batch can overtake this one.
-    async fn send(&mut self, options: AppendOptions, links: &Attached) -> Result<()> {
-        let Some((batch, publications)) = self.appender.close() else { return Ok(()) };
+    async fn send(&mut self, mut options: AppendOptions, links: &Attached) -> Result<()> {
+        let Some((mut batch, publications)) = self.appender.close() else { return Ok(()) };
+        if let Some((transaction, position)) = publications.first().and_then(Incoming::transaction) {
+            let first_sequence = Sequence::new(position.cast_signed());
+            let stamp =
+                ProducerStamp { id: transaction.producer.id, epoch: transaction.producer.epoch, first_sequence };
+            batch = batch.map(|batch| batch.in_transaction(stamp));
+            options.transaction = Some(Admission::of_own(transaction.clone(), self.replica.id()));
+        }
         let queued = async { self.replica.append(&self.service, Offered::Built(batch?), options).await };
         match queued.await {
             Ok(pending) => self.appender.track(publications, Ok(pending)),
@@ -273,18 +311,27 @@ impl LogWriter {
             batch.extract_if(.., |one| one.waits_for_room()).for_each(|one| self.held_back.push(one, links));
         }
         let receipts: Vec<Receipt> = batch.iter().map(Incoming::receipt).collect();
-        links.confirm(&receipts, &result.map_or_else(|error| self.failure(error), |()| Ok(Stored::Yes {}))?);
+        let outcome = match result {
+            Ok(()) => Stored::Yes {},
+            Err(error) => self.failure(error, batch.first().is_some_and(|first| first.transaction().is_some()))?,
+        };
+        links.confirm(&receipts, &outcome);
         Ok(())
     }
 
     /// Returns the outcome for an error, or the error itself if the next leader has to get the messages.
-    fn failure(&self, error: ApiError) -> Result<Stored> {
-        match is_elsewhere(&error) || error.code == ErrorCode::OutcomeUnknown {
-            true => Err(error),
-            false => Ok(Stored::Failed {
-                is_of_message: error.is_of_records(),
-                reason: format!("topic '{}' refused the message: {error}", self.replica.topic.name),
-            }),
+    fn failure(&self, error: ApiError, is_staged: bool) -> Result<Stored> {
+        if is_elsewhere(&error) || error.code == ErrorCode::OutcomeUnknown {
+            return Err(error);
         }
+        let reason = format!("topic '{}' refused the message: {error}", self.replica.topic.name);
+        let lacks_room = error.code == ErrorCode::DiskFull;
+        if is_staged && (lacks_room || error.code.is_retryable() || OF_TRANSACTION.contains(&error.code)) {
+            return Ok(Stored::Interrupted {
+                reason: if lacks_room { self.held_back.reason.clone() } else { reason },
+                lacks_room,
+            });
+        }
+        Ok(Stored::Failed { is_of_message: error.is_of_records(), reason })
     }
 }

@@ -183,7 +183,7 @@ impl Clients {
             if !acquired.leases.is_empty() {
                 queues.confirm_leader().await.ok()?;
             }
-            Some(QueueAck { at, group: queue(), worker, token: acquired.leases.first()?.token })
+            Some(QueueAck { at, group: queue(), worker, token: acquired.leases.first()?.token, further: Vec::new() })
         };
         let Some(ack) = self.ask(3, acquire).await else { return Some(()) };
         if dice.once_in(10) {
@@ -191,7 +191,7 @@ impl Clients {
             tokio::time::sleep(dice.millis(900, 1_200)).await;
         }
         self.write(instance, COPIES, ack.token.offset.get(), true).await.filter(|()| !dice.once_in(20))?;
-        let end = Command::End(Ending { producer, is_commit: true, raises_epoch: true, ack: Some(ack), spare: None });
+        let end = Command::End(Ending { ack: Some(ack), ..Ending::new(producer, true, true) });
         let decide =
             |node: Entrance, end| async move { node.calls.decide(&TransactionalId::new(id).unwrap(), end).await.ok() };
         let Answer::Done(status) = self.ask(3, |node| decide(node, end.clone())).await? else { return None };

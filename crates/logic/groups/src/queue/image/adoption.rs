@@ -110,6 +110,7 @@ impl Queue {
             delays: self.delays.clone(),
             tenant_limits: self.tenant_limits.clone(),
             replacements: Default::default(),
+            reservations: Default::default(),
             ..*self
         }
     }

@@ -9,7 +9,8 @@ impl Queue {
     /// Returns the memory of all but the retained records.
     pub fn bytes(&self) -> usize {
         let copies: usize = self.copies.values().map(RangeSet::bytes).sum();
-        let ranges = self.done.bytes() + self.endings.bytes() + self.priorities.bytes() + copies;
+        let reserved: usize = self.reservations().map(|(_, offsets)| offsets.bytes()).sum();
+        let ranges = self.done.bytes() + self.endings.bytes() + self.priorities.bytes() + copies + reserved;
         let tenants = self.tenant_limits.len() * TENANT_LIMITS_BYTES;
         QUEUE_BYTES + self.entries.bytes + ranges + self.delays.len() * SPAN_BYTES + tenants + self.replacements.bytes()
     }

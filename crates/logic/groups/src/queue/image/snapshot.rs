@@ -22,7 +22,7 @@ message! {
     Queue {
         config = 2, start = 3, done = 4, entries = 5, pause = 6, acked = 7, dropped = 8, trimmed = 9, retained = 10,
         endings = 11, priorities = 12, handover = 13, copies = 14, delays = 15, mark = 16, deleted = 17,
-        delivered_below = 18, tenant_limits = 19 with shared, replacements = 20,
+        delivered_below = 18, tenant_limits = 19 with shared, replacements = 20, reservations = 21,
     }.check()
 }
 

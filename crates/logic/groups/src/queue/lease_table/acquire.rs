@@ -52,11 +52,22 @@ impl LeaseTable {
         max: usize,
         terms: &Terms,
     ) {
-        let (offsets, stall) = match &terms.claimed {
+        let selected = match &terms.claimed {
             Some(claimed) => (self.select_claimed(step, claimed.clone()), None),
             None if terms.evicts && self.is_regulated(step.view) => (self.select_heads(max), None),
             None => self.select(step, worker, max, terms),
         };
+        self.lease_selected(step, ticket, worker, terms, selected);
+    }
+
+    pub(super) fn lease_selected(
+        &mut self,
+        step: &mut Step<'_>,
+        ticket: Ticket,
+        worker: &WorkerId,
+        terms: &Terms,
+        (offsets, stall): (Vec<Offset>, Option<Stall>),
+    ) {
         let view = step.view;
         let deadline = Moment::new(view.now().get().saturating_add(terms.lease_ms.unwrap_or(view.config().lease_ms)));
         let mut leases = self.lease(view, worker, &offsets, deadline);
@@ -125,7 +136,7 @@ impl LeaseTable {
     }
 
     /// Adds a message to the selected ones, and counts it against the limits.
-    fn admit(&mut self, view: View<'_>, offset: Offset, selected: &mut Vec<Offset>) {
+    pub(super) fn admit(&mut self, view: View<'_>, offset: Offset, selected: &mut Vec<Offset>) {
         if let Some(slot) = self.slots.get(offset) {
             self.tenants.deliver(slot);
         }
@@ -152,7 +163,7 @@ impl LeaseTable {
     }
 
     /// Returns how many messages a worker may get that has `in_flight` already, and which limit applies.
-    fn room(&self, view: View<'_>, in_flight: usize) -> Result<((usize, Stall), Permit), Stall> {
+    pub(super) fn room(&self, view: View<'_>, in_flight: usize) -> Result<((usize, Stall), Permit), Stall> {
         let config = view.config();
         if view.is_dead_full() {
             return Err(Stall::DeadFull);
@@ -213,13 +224,15 @@ impl LeaseTable {
                 self.deadlines.insert(deadline, offset);
             }
             let attempt = self.attempts.count(view.queue, offset).saturating_add(1);
+            let entry = view.queue.entry(offset);
             Lease {
                 offset,
                 token: AckToken { offset, nonce: self.nonce, serial },
                 attempt: attempt.max(first_delivery),
                 releases,
                 is_inherited: self.handed.delivered.range_of(offset).is_some(),
-                is_replayed: view.queue.entry(offset).is_some_and(|entry| entry.is_replayed),
+                is_replayed: entry.is_some_and(|entry| entry.is_replayed),
+                is_annotated: entry.is_some_and(|entry| entry.annotations.is_some()),
                 deadline,
                 first_attempt_at: None,
             }

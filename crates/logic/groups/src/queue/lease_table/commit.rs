@@ -20,6 +20,11 @@ impl LeaseTable {
         for record in records {
             if record.group == self.group {
                 self.apply(view, &record.change);
+                let reopens = matches!(
+                    record.change,
+                    Change::Redriven { .. } | Change::Replayed { .. } | Change::Marked { rewinds: true, .. }
+                );
+                self.reopenings += u64::from(reopens);
             }
         }
     }
@@ -44,6 +49,8 @@ impl LeaseTable {
             Change::Retained { .. }
             | Change::ResultKept { .. }
             | Change::AckedIn { .. }
+            | Change::Reserved { .. }
+            | Change::Annotated { .. }
             | Change::HandedOver { .. }
             | Change::Compacted { .. }
             | Change::Copied { .. }
@@ -57,22 +64,14 @@ impl LeaseTable {
             | Change::Delayed { .. }
             | Change::Indexed { .. } => {}
             Change::Marked { mark, rewinds: true } => self.rewind(view, mark.offset),
+            Change::Unreserved { transaction, ranges } => self.unreserve(view, transaction, ranges),
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);
                 self.delays.remove(OffsetRange::new(*offset, offset.saturating_add(1)));
                 self.remove(view, *offset);
             }
             Change::Failed { offset, .. } => self.index_settled(view, *offset),
-            Change::Rescheduled { offset, .. } => {
-                self.locked.remove(offset);
-                let range = OffsetRange::new(*offset, offset.saturating_add(1));
-                let was_scanned = *offset < self.cursor || self.delayed_on_disk().overlaps(range);
-                if was_scanned && self.slots.get(*offset).is_none() && !view.queue.is_done(*offset) {
-                    self.delays.remove(range);
-                    self.rescans.insert(range);
-                }
-                self.index_settled(view, *offset);
-            }
+            Change::Rescheduled { offset, .. } => self.index_rescheduled(view, *offset),
             Change::Redriven { ranges, .. } | Change::Replayed { ranges, .. } => {
                 for range in ranges {
                     self.rescan(view, *range);
@@ -114,8 +113,19 @@ impl LeaseTable {
         }
     }
 
+    fn index_rescheduled(&mut self, view: View<'_>, offset: Offset) {
+        self.locked.remove(&offset);
+        let range = OffsetRange::new(offset, offset.saturating_add(1));
+        let was_scanned = offset < self.cursor || self.delayed_on_disk().overlaps(range);
+        if was_scanned && self.slots.get(offset).is_none() && !view.queue.is_done(offset) {
+            self.delays.remove(range);
+            self.rescans.insert(range);
+        }
+        self.index_settled(view, offset);
+    }
+
     /// Places a locked message according to the committed record.
-    fn index_settled(&mut self, view: View<'_>, offset: Offset) {
+    pub(super) fn index_settled(&mut self, view: View<'_>, offset: Offset) {
         if let Some(State::Settling { backoff_until, .. }) = self.slots.get(offset).map(|slot| slot.state) {
             self.index(view, offset, None, Some(backoff_until));
         }

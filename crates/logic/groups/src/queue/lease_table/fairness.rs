@@ -20,7 +20,7 @@ impl LeaseTable {
 
     /// Returns the part of the log to scan for tenants that are short of deliverable messages.
     pub(super) fn next_scan_for_tenants(&self, view: View<'_>) -> Option<OffsetRange> {
-        let room = room_for_tenants(view);
+        let room = room_ahead(view);
         if self.order != Order::None || !self.tenants.is_any_wanting() || self.weight(view) >= room {
             return None;
         }
@@ -36,7 +36,7 @@ impl LeaseTable {
             return false;
         }
         let has_no_room = match self.order {
-            Order::None => self.weight(view) >= room_for_tenants(view),
+            Order::None => self.weight(view) >= room_ahead(view),
             Order::Key | Order::Partition => self.is_full(view),
         };
         let is_indexed = self.backlog.unscanned.end().max(self.cursor) >= view.context.log_end;
@@ -94,6 +94,6 @@ impl LeaseTable {
 }
 
 /// Messages that are done out of order take room in the window. A quarter of it is left to urgent messages.
-fn room_for_tenants(view: View<'_>) -> usize {
+pub(super) fn room_ahead(view: View<'_>) -> usize {
     view.entries_max() * 3 / 4
 }

@@ -69,7 +69,7 @@ impl LeaseTable {
             self.assignments.assignees_count() >= Supply::ALLOWANCE && !self.assignments.has_assignee(name)
         };
         match command {
-            Command::Acquire { worker, .. } => has_enough || is_surplus(worker),
+            Command::Acquire { worker, .. } | Command::AcquireAmong { worker, .. } => has_enough || is_surplus(worker),
             Command::Assignment(assignment) => match &**assignment {
                 Assignment::Assign { to, last: None, .. } => is_surplus(to),
                 Assignment::Transfer { transfer, forced, .. } => {

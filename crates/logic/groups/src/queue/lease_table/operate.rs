@@ -49,6 +49,17 @@ impl LeaseTable {
         step.answer(ticket, Answer::Move(locked));
     }
 
+    pub(super) fn annotate(&self, step: &mut Step<'_>, ticket: Ticket, offset: Offset, annotations: Bytes) {
+        let is_leased = self.slots.get(offset).is_some_and(|slot| matches!(slot.state, State::Leased { .. }));
+        let has_room = annotations.len() <= limits::ANNOTATIONS_BYTES_MAX
+            && step.view.queue.entries_bytes() < limits::ANNOTATED_ENTRIES_BYTES_MAX
+            && !step.view.lacks_memory();
+        if is_leased && has_room {
+            step.record(Change::Annotated { offset, annotations, at: step.view.wall() });
+        }
+        step.answer(ticket, Answer::Move(if has_room { Ok(()) } else { Err(MoveError::Full) }));
+    }
+
     pub(super) fn redrive(&mut self, step: &mut Step<'_>, ticket: Ticket, ranges: &[OffsetRange]) {
         let at = step.view.wall();
         self.move_dead(step, ticket, ranges, |ranges| Change::Redriven { ranges, at });

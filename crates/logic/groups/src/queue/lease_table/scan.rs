@@ -145,6 +145,10 @@ impl LeaseTable {
         }
         let slot = self.add_slot(&Message { expires_at, ..*message });
         match until {
+            // Later messages with its key have to wait, as they did under the leader that reserved it.
+            _ if is_locked && view.queue.is_reserved(offset) => {
+                _ = self.key_of(&slot).map(|key| self.keys.hold(key, offset))
+            }
             // A message with a record in flight is placed when that record is committed.
             _ if is_locked => {}
             Some(until) => self.delay(view, slot, until),

@@ -91,10 +91,6 @@ impl LeaseTable {
                 step.record(Change::ResultKept { offset, result: *result, at: step.view.context.trusted });
                 Ok(self.ack(step, lease))
             }
-            Outcome::AckIn(transaction) => {
-                step.record(Change::AckedIn { transaction: *transaction });
-                Ok(self.ack(step, lease))
-            }
             Outcome::Release => {
                 let releases = self.slots.count_release(offset);
                 let backoff_ms = step.view.config().backoff.after_releases_ms(releases);
@@ -158,15 +154,15 @@ impl LeaseTable {
     }
 
     /// Returns the lease of a token, or `None` for an ack of a message that is acked already.
-    fn find(
+    pub(super) fn find(
         &self,
         step: &Step<'_>,
         worker: &WorkerId,
         token: AckToken,
         outcome: &Outcome,
     ) -> Result<Option<ActiveLease>, SettleError> {
-        let (queue, is_ack) =
-            (step.view.queue, matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_)));
+        let queue = step.view.queue;
+        let is_ack = matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_));
         match queue.ending(token.offset) {
             Some(_) if is_ack => return Ok(None),
             Some(Ending::Cancelled) => return Err(SettleError::Cancelled),

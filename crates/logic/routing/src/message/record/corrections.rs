@@ -11,6 +11,7 @@ use super::{
     APP_ID, CONTENT_ENCODING, CONTENT_TYPE, COPIED_BYTES_MAX, CORRELATION_ID, ESCAPE, MESSAGE_ID, OMITTED, REPLY_TO,
     TYPE, is_reserved, take_room, text_copies, value_of,
 };
+use crate::amqp10::Original;
 use crate::message::Properties;
 use crate::table::{NAME_BYTES_MAX, Value};
 
@@ -19,6 +20,7 @@ pub(super) fn apply(properties: &mut Properties, record: &Record) {
     if corrections.is_empty() {
         return;
     }
+    properties.original = properties.original.as_ref().map(Original::without_sections);
     let mut stored = Vec::new();
     properties.put_stored(&mut stored);
     let (mut room, mut omitted) = (COPIED_BYTES_MAX.saturating_sub(stored.len()), 0);

@@ -3,7 +3,7 @@
 //! Invariant: a slow consumer keeps no other one from its user's memory. It has only a small part, and its reader drops the
 //! batches when that memory is scarce, to read them again later.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,11 @@ use highwater_broker::partition::decode_batches;
 use highwater_proto::v1;
 use highwater_routing::extensions::{STREAM_OFFSET, STREAM_PARTITION};
 use highwater_routing::message::Message;
+use highwater_routing::selector::Subject;
 use highwater_routing::table::Value;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::{self, BatchHeader, Compression, Record, Records};
-use highwater_types::wire;
+use highwater_types::{Offset, wire};
 
 use super::Reader;
 
@@ -31,8 +32,10 @@ const SCARCITY_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(super) struct Part {
     pub(super) messages: VecDeque<Arc<Message>>,
-    bytes: usize,
-    permit: Option<BytePermit>,
+    /// The number of the drain that this part ends, which then has no messages.
+    pub(super) ends_drain: Option<u64>,
+    pub(super) bytes: usize,
+    pub(super) permit: Option<BytePermit>,
 }
 
 impl Part {
@@ -86,7 +89,11 @@ impl Reader {
         for batch in &answer.message.batches {
             let Some(_turn) = unless(&mut scarcity, self.turn.acquire()).await else { return Ok(None) };
             let (records, decompressed) = self.open(batch).await?;
-            let wanted = records.filter(|record| !record.as_ref().is_ok_and(|it| it.offset.to_wire() < from));
+            let selected = self.select(&records).await?;
+            let is_unwanted = |record: &Record| {
+                record.offset.to_wire() < from || selected.as_ref().is_some_and(|it| !it.contains(&record.offset))
+            };
+            let wanted = records.filter(|record| !record.as_ref().is_ok_and(is_unwanted));
             let mut rest =
                 wanted.map(|record| record.map(|it| (it.offset, self.message_of(&it, partition)))).peekable();
             while rest.peek().is_some() {
@@ -104,6 +111,20 @@ impl Reader {
         }
         *next = answer.message.next_offset;
         Ok(Some(()))
+    }
+
+    /// Returns the offsets of the records that the consumer's filter selects, if it has one.
+    async fn select(&self, records: &Records) -> Result<Option<BTreeSet<Offset>>> {
+        let Some(selector) = self.selector.clone() else { return Ok(None) };
+        let records = records.clone();
+        let queue = Arc::clone(&self.queue);
+        let now = self.service.clock.now();
+        let selected = self.service.matching().aside(move || {
+            let matches =
+                |it: &Record| selector.matches(&Subject::of(&Message::from_record(it, &queue.name).properties, now));
+            records.flatten().filter(matches).map(|record| record.offset).collect()
+        });
+        Ok(Some(selected.await?))
     }
 
     async fn send(&self, mut part: Part, shares_batch: bool) -> Result<()> {

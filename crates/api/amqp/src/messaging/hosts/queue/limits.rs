@@ -9,6 +9,7 @@ use highwater_routing::topology::Overflow;
 
 use super::QueueHost;
 use super::deliver::ROUND_MAX;
+use crate::messaging::hosts::consumers::ALL_MESSAGES;
 use crate::messaging::hosts::length::{Length, is_limited};
 use crate::messaging::hosts::writer::Incoming;
 
@@ -31,7 +32,7 @@ impl QueueHost<'_> {
         let is_brief = |one: &Incoming| one.ttl_ms.is_some_and(|ttl_ms| ttl_ms < HANDOFF_MS);
         if refuses || self.consumers.len() > 0 && incoming.iter().any(is_brief) {
             let length = Box::pin(self.length()).await?;
-            let awaited = if length.messages == 0 { self.consumers.begin_round() } else { 0 };
+            let awaited = if length.messages == 0 { self.consumers.begin_round(ALL_MESSAGES) } else { 0 };
             let rest = incoming.split_off(awaited.min(incoming.len()));
             incoming.iter_mut().for_each(|one| one.ttl_ms = one.ttl_ms.map(|ttl_ms| ttl_ms.max(HANDOFF_MS)));
             incoming.extend(if refuses { Box::pin(self.admit(rest, length)).await? } else { rest });
@@ -64,8 +65,9 @@ impl QueueHost<'_> {
                 length = longer;
                 return true;
             }
-            // A dead letter stays in its own queue, and comes again.
-            if self.queue.options.overflow == Overflow::RejectPublishDlx && !one.publication.is_dead_letter {
+            // A dead letter stays in its own queue, and comes again. A transaction that fails leaves nothing.
+            let is_final = !one.publication.is_dead_letter && one.publication.staging.is_none();
+            if self.queue.options.overflow == Overflow::RejectPublishDlx && is_final {
                 dead.push(message.clone());
             }
             self.links.confirm(&[one.receipt()], &Stored::Full {});

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_api_core::Result;
 use highwater_api_queues::{Declared, LocalQueue, MemoryQueue};
-use highwater_api_relay::protocol::Stored;
+use highwater_api_relay::protocol::{LinkId, Stored};
 use highwater_broker::cluster_description::WatchedQueue;
 use highwater_groups::queue::{self as engine, Priority, QueueConfig};
 use highwater_routing::topology::Queue;
@@ -38,6 +38,8 @@ pub(super) struct MemoryStore {
     service: AmqpService,
     queue: Arc<Queue>,
     pub(super) held_back: HeldBack,
+    /// The publications that wait for the end of their commits.
+    pub(super) staged: Vec<(Incoming, BytePermit)>,
     pub(super) consumed_at: Option<Instant>,
     full: Option<FullQueue>,
 }
@@ -56,12 +58,26 @@ impl MemoryStore {
         let (held_back, consumed_at, full) = Default::default();
         let service = service.clone();
         let queue = Arc::clone(queue);
-        Ok((Self { messages, memory, service, queue, held_back, consumed_at, full, _watched: watched }, local))
+        Ok((
+            Self {
+                messages,
+                memory,
+                service,
+                queue,
+                held_back,
+                staged: Vec::new(),
+                consumed_at,
+                full,
+                _watched: watched,
+            },
+            local,
+        ))
     }
 
     /// Stores the publications that were held back, as far as there is room.
     pub(super) fn resume(&mut self, links: &Attached) -> Result<()> {
-        let mut used = self.messages.lock().bytes;
+        self.staged.retain(|(incoming, _)| links.contains(incoming.link));
+        let mut used = self.used();
         let mut admitted = Vec::new();
         self.held_back.forget_detached(links);
         while let Some(first) = self.held_back.first() {
@@ -75,7 +91,7 @@ impl MemoryStore {
     }
 
     pub(super) fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
-        let mut used = self.messages.lock().bytes;
+        let mut used = self.used();
         let mut admitted = Vec::with_capacity(messages.len());
         for incoming in messages {
             if incoming.waits_for_room() && self.held_back.first().is_some() {
@@ -83,7 +99,19 @@ impl MemoryStore {
                 continue;
             }
             match self.reserve(&mut used, &incoming) {
+                Ok(permit) if incoming.publication.staging.is_some() => {
+                    links.confirm(&[incoming.receipt()], &Stored::Yes {});
+                    self.staged.push((incoming, permit));
+                }
                 Ok(permit) => admitted.push((incoming, permit)),
+                // Consumers can make room, unless the transaction is too large by itself.
+                Err(reason) if incoming.publication.staging.is_some() => {
+                    let outcome = match self.is_consumed() && self.messages.lock().bytes > 0 {
+                        true => Stored::Interrupted { reason, lacks_room: true },
+                        false => Stored::failed(reason),
+                    };
+                    links.confirm(&[incoming.receipt()], &outcome);
+                }
                 Err(reason) if incoming.waits_for_room() && self.is_consumed() => {
                     self.held_back.reason = reason;
                     self.held_back.push(incoming, links);
@@ -92,6 +120,15 @@ impl MemoryStore {
             }
         }
         self.keep(admitted, links)
+    }
+
+    pub(super) fn end_commit(&mut self, link: LinkId, is_committed: bool) -> Result<()> {
+        let staged = self.staged.extract_if(.., |(incoming, _)| incoming.link == link).collect();
+        if is_committed { self.add(staged) } else { Ok(()) }
+    }
+
+    fn used(&self) -> usize {
+        self.messages.lock().bytes + self.staged.iter().map(|(_, permit)| permit.bytes()).sum::<usize>()
     }
 
     /// Ends the report of a full queue once it has plenty of room.
@@ -131,9 +168,15 @@ impl MemoryStore {
     }
 
     fn keep(&self, admitted: Vec<(Incoming, BytePermit)>, links: &Attached) -> Result<()> {
+        let receipts: Vec<_> = admitted.iter().map(|(incoming, _)| incoming.receipt()).collect();
+        self.add(admitted)?;
+        links.confirm(&receipts, &Stored::Yes {});
+        Ok(())
+    }
+
+    fn add(&self, admitted: Vec<(Incoming, BytePermit)>) -> Result<()> {
         let now = self.service.clock.now();
         let mut kept = self.messages.lock();
-        let mut stored = Vec::with_capacity(admitted.len());
         for (incoming, permit) in admitted {
             let head = engine::Message {
                 priority: incoming.priority.map(Priority::of_level).unwrap_or_default(),
@@ -142,10 +185,8 @@ impl MemoryStore {
                 expires_at: incoming.lifetime_ms().map(|ms| now.plus_ms(ms)),
                 ..engine::Message::plain(Offset::ZERO)
             };
-            stored.push(incoming.receipt());
             kept.push(head, incoming.publication.message, permit);
         }
-        links.confirm(&stored, &Stored::Yes {});
         kept.scan()
     }
 

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use highwater_api_core::matching::Matching;
-use highwater_api_relay::protocol::Address;
 use highwater_metadata::MetadataImage;
 use highwater_routing::extensions::delay_ms;
 use highwater_routing::message::Message;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{Effort, Envelope, Home, QueueKind, Target};
 use highwater_types::{TopicPartition, partitioner};
+
+use crate::protocol::Address;
 
 type Route = (Vec<Address>, Delay);
 

@@ -1,11 +1,12 @@
-//! pika as the publisher and the consumer of a durable AMQP queue: a process of `tests/amqp_clients/chaos.py`.
+//! The publisher and the consumer of a durable AMQP queue: a process of `tests/amqp_clients/chaos.py`, or of
+//! `tests/amqp10_clients/chaos.cjs`.
 //!
 //! The queue adopts an ordinary topic, which keeps acked messages. So the end of a run shows how often each was stored.
 
 use std::error::Error;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use highwater_client::NewTopic;
@@ -20,27 +21,58 @@ use crate::compose::root;
 use crate::history::{Amqp, Kind};
 use crate::wait::Deadline;
 
-const QUEUE: &str = "pika";
+const QUEUE: &str = "amqp";
+
+/// The library that works on the queue.
+#[derive(Clone, Debug)]
+pub enum AmqpClient {
+    /// The Python that has pika, for AMQP 0-9-1.
+    Pika(PathBuf),
+    /// The folder that has rhea, for AMQP 1.0.
+    Rhea(PathBuf),
+}
+
+impl AmqpClient {
+    async fn command(&self, setting: &Setting) -> Command {
+        match self {
+            Self::Pika(python) => {
+                let mut command = Command::new(python);
+                command.arg(root().join("tests/amqp_clients/chaos.py"));
+                command
+            }
+            Self::Rhea(packages) => {
+                // rhea cannot open RabbitMQ's management link.
+                let declared = setting.client(0).admin().declare_named_queue("/", QUEUE, "").await;
+                declared.expect("the queue can be declared");
+                let mut command = Command::new("node");
+                command
+                    .arg(root().join("tests/amqp10_clients/chaos.cjs"))
+                    .env("NODE_PATH", packages.join("node_modules"));
+                command
+            }
+        }
+    }
+}
 
 /// The running script, which is killed when it is dropped.
 #[derive(Debug)]
-pub(super) struct Pika {
+pub(super) struct AmqpScript {
     child: Child,
     setting: Setting,
     /// Ends with the script's output.
     recording: JoinHandle<()>,
 }
 
-impl Pika {
-    /// Creates the topic and starts the script with this Python. Its log goes to the directory `logs`.
-    pub(super) async fn start(python: &Path, permanent: &Setting, logs: &Path) -> Self {
+impl AmqpScript {
+    /// Creates the topic and starts the script. Its log goes to the directory `logs`.
+    pub(super) async fn start(client: &AmqpClient, permanent: &Setting, logs: &Path) -> Self {
         let setting = Setting { topic: QUEUE.to_owned(), partitions: 1, ..permanent.clone() };
         finish::create_topic(&setting, NewTopic::new(QUEUE).partitions(1).replicas(setting.replicas)).await;
         topics::until_known(&setting).await;
-        let mut command = Command::new(python);
-        command.arg(root().join("tests/amqp_clients/chaos.py")).arg(QUEUE);
-        command.stderr(File::create(logs.join("pika.log")).expect("the log file can be created"));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python starts");
+        let mut command = client.command(&setting).await;
+        command.arg(QUEUE);
+        command.stderr(File::create(logs.join("amqp.log")).expect("the log file can be created"));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the script starts");
         let (output, history) = (child.stdout.take().expect("it is piped"), setting.history.clone());
         let recording = spawn_blocking(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
@@ -83,7 +115,7 @@ async fn stored(setting: &Setting) -> Result<Vec<u64>, Box<dyn Error + Send + Sy
     Ok(numbers)
 }
 
-impl Drop for Pika {
+impl Drop for AmqpScript {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -17,7 +17,7 @@ use crate::handshake::Terms;
 use crate::limits::{BLOCKED_AFTER, UNCONFIRMED_BYTES_MAX};
 use crate::outbox::Outbox;
 
-pub(crate) struct Link {
+pub(crate) struct Shared {
     pub(crate) front: Arc<Amqp>,
     pub(crate) terms: Terms,
     pub(crate) session: Session,
@@ -45,7 +45,7 @@ pub(crate) fn abandoned() -> Exception {
     Exception::new(Code::ConnectionForced, "the connection has ended while it was blocked")
 }
 
-impl Link {
+impl Shared {
     pub(crate) fn new(
         front: Arc<Amqp>,
         terms: Terms,

@@ -1,0 +1,90 @@
+//! Message groups: the consumer that has got a message of a group gets the later ones too, for as long as it stays. No I/O.
+//!
+//! A message whose consumer has no room is parked: it stays leased, so that the messages behind it reach other consumers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use highwater_api_relay::protocol::LinkId;
+use highwater_groups::queue::{AckToken, Lease};
+use highwater_routing::message::Message;
+
+use super::consumers::{Class, Key};
+
+/// Groups share their consumer if their hashes are the same modulo this, which bounds the memory.
+const BUCKETS: u32 = 4_096;
+/// With so many parked messages or bytes, a queue delivers no further ones.
+const PARKED_MAX: usize = 10_000;
+const PARKED_BYTES_MAX: usize = 8 << 20;
+
+/// Consumers with different selectors cannot share a group, because each must get only what it selects.
+pub(super) type Group = (Class, u32);
+
+#[derive(Default)]
+pub(super) struct Groups {
+    owners: BTreeMap<Group, Key>,
+    parked: BTreeMap<Key, VecDeque<(Lease, Arc<Message>)>>,
+    parked_count: usize,
+    parked_bytes: usize,
+}
+
+pub(super) fn group_of(message: &Message, class: Class) -> Option<Group> {
+    message.group_hash().map(|hash| (class, hash % BUCKETS))
+}
+
+impl Groups {
+    pub(super) fn owner(&self, group: Group) -> Option<Key> {
+        self.owners.get(&group).copied()
+    }
+
+    pub(super) fn assign(&mut self, group: Group, owner: Key) {
+        self.owners.entry(group).or_insert(owner);
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.parked_count >= PARKED_MAX || self.parked_bytes >= PARKED_BYTES_MAX
+    }
+
+    pub(super) fn has_parked(&self, owner: Key) -> bool {
+        self.parked.contains_key(&owner)
+    }
+
+    pub(super) fn waiting_owners(&self) -> impl Iterator<Item = Key> {
+        self.parked.keys().copied()
+    }
+
+    pub(super) fn park(&mut self, owner: Key, lease: Lease, message: Arc<Message>) {
+        self.parked_count += 1;
+        self.parked_bytes += message.size();
+        self.parked.entry(owner).or_default().push_back((lease, message));
+    }
+
+    pub(super) fn first_parked(&self, owner: Key) -> Option<(Lease, Arc<Message>)> {
+        self.parked.get(&owner)?.front().cloned()
+    }
+
+    pub(super) fn unpark_first(&mut self, owner: Key) -> Option<AckToken> {
+        let parked = self.parked.get_mut(&owner)?;
+        let (lease, message) = parked.pop_front()?;
+        if parked.is_empty() {
+            self.parked.remove(&owner);
+        }
+        self.parked_count -= 1;
+        self.parked_bytes -= message.size();
+        Some(lease.token)
+    }
+
+    /// Returns all messages that are parked for the consumers of a link.
+    pub(super) fn unpark_all(&mut self, link: LinkId) -> Vec<AckToken> {
+        let mut tokens = Vec::new();
+        for owner in self.waiting_owners().filter(|owner| owner.0 == link).collect::<Vec<_>>() {
+            tokens.extend(std::iter::from_fn(|| self.unpark_first(owner)));
+        }
+        tokens
+    }
+
+    /// Frees the groups of the consumers that have left.
+    pub(super) fn retain_owners(&mut self, exists: impl Fn(Key) -> bool) {
+        self.owners.retain(|_, owner| exists(*owner));
+    }
+}

@@ -1,0 +1,91 @@
+// rhea against the nodes that tests/clients/amqp10_clients.rs starts. The sender and the receiver use different nodes.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { randomBytes } = require("node:crypto");
+const { once } = require("node:events");
+const { after, test } = require("node:test");
+const rhea = require("rhea");
+
+const servers = process.env.AMQP_SERVERS.split(",");
+const connections = [];
+after(() => {
+  for (const connection of connections) connection.close();
+});
+
+function connect(node, options = {}) {
+  const [host, port] = servers[(node - 1) % servers.length].split(":");
+  const login = { username: "guest", password: "guest" };
+  connections.push(rhea.create_container().connect({ host, port, reconnect: false, ...login, ...options }));
+  return connections.at(-1);
+}
+
+/** Sends a message or its encoding, and returns the name of its outcome. */
+async function send(address, message) {
+  const sender = connect(1).open_sender(address);
+  await once(sender, "sendable");
+  sender.send(message, undefined, Buffer.isBuffer(message) ? 0 : undefined);
+  return Promise.race(["accepted", "released", "rejected"].map((name) => once(sender, name).then(() => name)));
+}
+
+async function receiverOf(address, options) {
+  const receiver = connect(2, options).open_receiver({ source: address, credit_window: 0, autoaccept: false });
+  await once(receiver, "receiver_open");
+  return receiver;
+}
+
+async function next(receiver) {
+  receiver.add_credit(1);
+  const [context] = await once(receiver, "message");
+  return context;
+}
+
+test("a message arrives with its types, in many small frames", async () => {
+  const message = {
+    message_id: 7,
+    subject: "order",
+    creation_time: new Date(1_234),
+    application_properties: { count: 3, isPaid: true, note: "Grüße" },
+    body: { lines: [1, "two", null], photo: randomBytes(1 << 20) },
+  };
+  assert.equal(await send("types", message), "accepted");
+  const received = (await next(await receiverOf("types", { max_frame_size: 4_096 }))).message;
+  for (const [name, value] of Object.entries(message)) {
+    assert.deepEqual(received[name], value);
+  }
+});
+
+test("only a failed delivery counts, and annotations stay", async () => {
+  await send("outcomes", { body: "job" });
+  const receiver = await receiverOf("outcomes");
+  (await next(receiver)).delivery.release();
+  const second = await next(receiver);
+  assert.equal(second.message.delivery_count ?? 0, 0);
+  second.delivery.modified({ delivery_failed: true, message_annotations: { "x-opt-reason": "busy" } });
+  const third = await next(receiver);
+  assert.equal(third.message.delivery_count, 1);
+  assert.equal(third.message.message_annotations["x-opt-reason"], "busy");
+  third.delivery.reject();
+  assert.equal((await next(await receiverOf("DLQ"))).message.body, "job");
+});
+
+test("a drain delivers what has been confirmed, and uses up the rest of the credit", async () => {
+  const receiver = await receiverOf("drained");
+  await send("drained", { body: "only" });
+  const bodies = [];
+  receiver.on("message", (context) => bodies.push(context.message.body));
+  receiver.add_credit(5);
+  receiver.drain_credit();
+  await once(receiver, "receiver_drained");
+  assert.deepEqual(bodies, ["only"]);
+});
+
+test("a message without a route is released, and a malformed one is rejected", async () => {
+  assert.equal(await send("/exchanges/amq.direct/nobody", { body: "lost" }), "released");
+  assert.equal(await send("malformed", Buffer.from([0x00, 0x53, 0x77, 0xa1, 0x09, 0x61])), "rejected");
+});
+
+test("the addresses of RabbitMQ make no queue", async () => {
+  const [context] = await once(connect(1).open_receiver("/queues/missing"), "receiver_error");
+  assert.equal(context.receiver.error.condition, "amqp:not-found");
+});
