@@ -79,20 +79,24 @@ def _sending(target: dict, sections: dict) -> bytes:
 
 
 def _read_to_end(frames: BinaryIO) -> bytes:
-    """Return the last frame before the node closes the connection."""
+    """Return the frame before the one that closes the connection."""
     last = b"closed"
     while len(head := frames.read(8)) == 8:
-        if not head.startswith(b"AMQP"):
-            last = frames.read(struct.unpack_from(">I", head)[0] - 8)
+        if head.startswith(b"AMQP"):
+            continue
+        body = frames.read(struct.unpack_from(">I", head)[0] - 8)
+        if body.startswith(bytes([0, 0x53, CLOSE])):
+            break
+        last = body
     return last
 
 
 def _call(scene: Scene, user: str | None, request: bytes, *, is_open: bool) -> bytes:
-    start = b"AMQP\x00\x01\x00\x00"
+    start = b"AMQP\x03\x01\x00\x00"
     if user:
         login = _composite(SASL_INIT, "PLAIN", b"\xb0" + sized(f"\0{user}\0{PASSWORD}".encode()))
-        start = b"AMQP\x03\x01\x00\x00" + _frame(login) + start
-    if is_open:
+        start += _frame(login) + b"AMQP\x00\x01\x00\x00"
+    if user and is_open:
         start += _frame(_composite(OPEN, "guard")) + _frame(_composite(BEGIN, None, 0, WINDOW, WINDOW))
     with scene.connect("amqp") as link, link.makefile("rb") as frames:
         link.sendall(start + request + _frame(_composite(CLOSE)))
