@@ -78,6 +78,7 @@ fn other_protocols_get_the_properties_that_rabbitmq_gives() {
     assert_eq!([message_id, reply_to, app_id].map(|it| it.clone().unwrap()), ["7", "a b", "g"]);
     assert_eq!((*timestamp, *delivery_mode), (Some(5), Some(2)));
     assert_eq!(headers.as_ref().unwrap().get("n"), Some(&table::Value::I32(7)));
+    assert_eq!(converted(b"\x00\x53\x77\x40").properties.delivery_mode, None);
     let older = message.to_amqp091().unwrap();
     assert_eq!(older.properties.kind.as_ref().unwrap(), "amqp-1.0");
     // A program that passes it on does not damage it.
