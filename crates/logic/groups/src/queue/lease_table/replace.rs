@@ -156,6 +156,8 @@ impl LeaseTable {
         if !message.is_version {
             return None;
         }
+        // An earlier leader has seen its successor. If a worker still has it, it stays outdated.
+        index.returned.extend(index.outdated.get(&message.offset));
         let key = message.key?;
         let earlier = index.newest.get(&key).copied();
         if earlier.is_none() && index.newest.len() >= step.view.entries_max() {
