@@ -9,15 +9,21 @@
 //! - An unreadable message is dead and blocks no other; each message is counted once, also after a crash.
 //! - All this holds when the log loses its finished messages, and for delayed messages that wait on disk.
 //! - Every message ends acked, dropped, dead, or deleted by retention, and the counts add up.
+//!
+//! The submodules have the operations of workers, and the invariants of transactions and annotations.
+
+mod transactions;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use self::transactions::Reservations;
 use crate::queue_leader::{Leader, offset, read};
 use crate::queue_ops::{Op, config, is_unreadable, ops, outcome};
 use bytes::Bytes;
 use highwater_groups::queue::{
-    AckToken, Answer, Change, Command, DeathCause, Decision, Ending, Entry, EntryState, KeyHash, Message, Moment,
-    Order, Outcome, PausedBy, Priority, QueueConfig, QueueRecord, Reply, Settled, Tenant, Ticket, WorkerId,
+    AckToken, Answer, Change, Command, Decision, Ending, Entry, KeyHash, Message, Moment, Order, Priority, QueueConfig,
+    QueueRecord, Reply, Settled, Tenant, Ticket, WorkerId,
 };
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use proptest::prelude::*;
@@ -58,6 +64,9 @@ struct World {
     replayed: u64,
     /// The leases in the image, and those in records that are in flight.
     handed: (Option<Handed>, VecDeque<Handed>),
+    reservations: Reservations,
+    /// The annotations of unfinished messages, from the records alone.
+    annotations: BTreeMap<Offset, Bytes>,
 }
 
 /// Leases as they were at a time of the monotonic clock and of the wall clock.
@@ -125,6 +134,10 @@ impl World {
                 self.leader.log_end += count;
             }
             Op::Acquire { worker, max } => self.acquire(worker, max),
+            Op::AcquireAmong { worker, max, picks } => self.acquire_among(worker, max, &picks),
+            Op::Transact { worker, decides, stray } => self.transact(worker, decides, stray),
+            Op::EndReservation { pick, is_commit } => self.end_reservation(pick, is_commit),
+            Op::Annotate { pick: number } => self.annotate(pick(number, self.leader.log_end)),
             Op::Settle { worker, picks } => {
                 if !self.tokens.is_empty() {
                     let token = |(pick, number)| (self.tokens[pick % self.tokens.len()], outcome(number));
@@ -202,112 +215,6 @@ impl World {
         panic!("the queue never stops scanning");
     }
 
-    fn acquire(&mut self, worker: usize, max: usize) {
-        self.scan();
-        self.end_leases();
-        let (_, decision) =
-            self.leader.decide(Command::Acquire { worker: worker_id(worker), max, terms: Default::default() });
-        let reply = decision.now.iter().chain(&decision.then).next().unwrap();
-        let Answer::Acquire(acquired) = &reply.answer else { panic!("no answer") };
-        assert!(acquired.leases.len() <= max);
-        match self.leader.queue().pause().map(|pause| pause.by) {
-            Some(PausedBy::Operator) => assert!(acquired.leases.is_empty()),
-            Some(PausedBy::Breaker) => {
-                assert!(acquired.leases.len() <= 1);
-                self.probes.0.extend(acquired.leases.first().map(|lease| lease.offset));
-                self.probes.1 = acquired.leases.first().map(|lease| lease.token).or(self.probes.1);
-            }
-            None => {}
-        }
-        for lease in &acquired.leases {
-            assert_eq!(lease.attempt, self.attempts.get(&lease.offset).unwrap_or(&0) + 1);
-            assert!(!lease.is_replayed || self.history.contains(&lease.offset));
-            self.check_lease(lease.offset);
-            self.tokens.push(lease.token);
-            self.leases.insert(lease.offset, Lease { token: lease.token, worker, deadline: lease.deadline });
-        }
-        let config = self.leader.queue().config();
-        assert!(acquired.leases.is_empty() || self.leases.len() <= config.in_flight_max);
-        let of_worker = self.leases.values().filter(|lease| lease.worker == worker).count();
-        assert!(acquired.leases.is_empty() || of_worker <= config.worker_in_flight_max);
-        let is_within = |count: usize, limit: u32| limit == 0 || count <= limit as usize;
-        for lease in &acquired.leases {
-            let tenant = self.message(lease.offset).tenant;
-            let of_tenant = self.leases.keys().filter(|other| self.message(**other).tenant == tenant).count();
-            assert!(
-                is_within(self.leases.len(), config.concurrency) && is_within(of_tenant, config.tenant_concurrency)
-            );
-        }
-        self.take(decision);
-    }
-
-    /// Checks that a message may be leased now.
-    fn check_lease(&self, at: Offset) {
-        let (message, queue) = (self.message(at), self.leader.queue());
-        assert!(!self.confirmed.contains(&at), "{at} was acked");
-        assert!(!is_unreadable(message), "{at} is unreadable");
-        assert!(!queue.is_done(at) && !queue.entry(at).is_some_and(Entry::is_dead));
-        assert!(!self.leases.contains_key(&at), "{at} is with another worker");
-        let deliver_at = match queue.entry(at).map(|entry| entry.state) {
-            Some(EntryState::Scheduled(deliver_at)) => Some(deliver_at),
-            Some(_) => None,
-            None => message.deliver_at,
-        };
-        // A message that has become deliverable stays so when the wall clock is set back.
-        assert!(deliver_at.is_none_or(|at| at.as_ms() <= self.latest_ms), "{at} is leased too early");
-        let is_redriven = queue.entry(at).is_some_and(|entry| entry.is_redriven);
-        let is_over = message.expires_at.is_some_and(|at| at.as_ms() <= self.leader.wall_ms);
-        assert!(is_redriven || !is_over, "{at} has expired");
-        let has_same_key = |other: &&Offset| message.key.is_some() && self.message(**other).key == message.key;
-        let before_it = match self.order {
-            Order::None => 0,
-            Order::Partition => self.leases.len(),
-            Order::Key => self.leases.keys().filter(has_same_key).count(),
-        };
-        assert_eq!(before_it, 0, "{at} does not wait for its turn");
-    }
-
-    fn message(&self, at: Offset) -> &Message {
-        &self.log[self.log.binary_search_by_key(&at, |message| message.offset).unwrap()]
-    }
-
-    /// Removes expired leases.
-    fn end_leases(&mut self) {
-        self.leases.retain(|_, lease| lease.deadline.get() > self.leader.now_ms);
-    }
-
-    fn settle(&mut self, worker: usize, outcomes: Vec<(AckToken, Outcome)>) {
-        self.end_leases();
-        let tokens: Vec<_> = outcomes.iter().map(|(token, _)| *token).collect();
-        let (ticket, decision) = self.leader.decide(Command::Settle { worker: worker_id(worker), outcomes });
-        self.settling.insert(ticket, tokens.iter().map(|it| (*it, self.leader.queue().is_done(it.offset))).collect());
-        let mut replies = decision.now.iter().chain(&decision.then);
-        let Some(Answer::Settle(Ok(results))) = replies.find(|reply| reply.to == ticket).map(|reply| &reply.answer)
-        else {
-            panic!("no answer")
-        };
-        for (token, result) in tokens.iter().zip(results) {
-            let is_valid = |lease: &&mut Lease| lease.token == *token && lease.worker == worker;
-            let lease = self.leases.get_mut(&token.offset).filter(is_valid);
-            if self.probes.1 == Some(*token) {
-                assert_ne!(
-                    *result,
-                    Ok(Settled::Dead { cause: DeathCause::AttemptsSpent }),
-                    "a probe used up an attempt"
-                );
-            }
-            match result {
-                Ok(Settled::Extended { deadline }) => lease.unwrap().deadline = *deadline,
-                Ok(Settled::AlreadyDone) | Err(_) => {}
-                Ok(_) => {
-                    assert!(lease.is_some(), "a token of an ended lease had an effect");
-                    self.leases.remove(&token.offset);
-                }
-            }
-        }
-        self.take(decision);
-    }
-
     fn wait(&mut self, ms: u64) {
         let until = self.leader.now_ms + ms;
         for round in 0.. {
@@ -324,7 +231,10 @@ impl World {
     fn commit(&mut self) {
         let Some(records) = self.leader.next_records() else { return };
         self.end_leases();
-        records.iter().for_each(|record| self.model(&record.change));
+        for record in &records {
+            self.model(&record.change);
+            self.model_transactions(&record.change);
+        }
         let replies = self.leader.commit().unwrap();
         self.leader.check_replay(&records);
         self.check_replies(replies);
@@ -396,6 +306,7 @@ impl World {
         for at in (0..self.leader.log_end).map(offset) {
             assert_eq!(queue.ending(at), self.endings.get(&at).copied(), "{at}");
         }
+        self.check_transactions();
         assert_eq!(queue.dead(everything).count(), queue.dead_count());
         let open = queue.first_open();
         assert!(!queue.is_done(open) && !queue.entry(open).is_some_and(Entry::is_dead));
@@ -411,6 +322,7 @@ impl World {
 
     fn crash(&mut self) {
         self.settling.clear();
+        self.reservations.forget_uncommitted();
         (self.handed.1, self.probes.1) = (VecDeque::new(), None);
         let _ = self.leader.crash();
         let (leases, then_ms, then_wall_ms) = self.handed.0.clone().unwrap_or_default();
@@ -436,6 +348,7 @@ impl World {
     /// Ends the faults and checks that every message is settled.
     fn finish(&mut self) {
         self.commit_all();
+        self.end_all_reservations();
         let all = QueueConfig { dead_max: 100_000, breaker: None, ..config(self.order, 0) };
         self.send(Command::Configure { config: Box::new(all) });
         self.send(Command::Resume);

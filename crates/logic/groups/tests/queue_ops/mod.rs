@@ -22,6 +22,25 @@ pub(crate) enum Op {
         worker: usize,
         max: usize,
     },
+    /// A worker with a selector asks for some of the messages in the log.
+    AcquireAmong {
+        worker: usize,
+        max: usize,
+        picks: Vec<usize>,
+    },
+    /// A worker acks messages in a transaction, which they decide or for which they are reserved.
+    Transact {
+        worker: usize,
+        decides: bool,
+        stray: Option<usize>,
+    },
+    EndReservation {
+        pick: u64,
+        is_commit: bool,
+    },
+    Annotate {
+        pick: u64,
+    },
     /// A worker settles some of the tokens of all workers, old ones included.
     Settle {
         worker: usize,
@@ -82,6 +101,12 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
     let op = prop_oneof![
         8 => produce,
         10 => (worker(), 1..6_usize).prop_map(|(worker, max)| Op::Acquire { worker, max }),
+        4 => (worker(), 1..4_usize, prop::collection::vec(any::<usize>(), 1..6))
+            .prop_map(|(worker, max, picks)| Op::AcquireAmong { worker, max, picks }),
+        5 => (worker(), prop::bool::weighted(0.3), prop::option::weighted(0.2, any::<usize>()))
+            .prop_map(|(worker, decides, stray)| Op::Transact { worker, decides, stray }),
+        5 => any::<(u64, bool)>().prop_map(|(pick, is_commit)| Op::EndReservation { pick, is_commit }),
+        2 => any::<u64>().prop_map(|pick| Op::Annotate { pick }),
         12 => (worker(), 0..8_usize).prop_map(|(worker, outcome)| Op::Work { worker, outcome }),
         3 => (worker(), prop::collection::vec((any::<usize>(), 0..8_usize), 1..4))
             .prop_map(|(worker, picks)| Op::Settle { worker, picks }),
