@@ -173,6 +173,16 @@ groups:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} delivers nothing ({{ $labels.job }})"
           description: An operator has paused it, or nearly all its messages fail (docs/concepts/queues.md, "Breaker").
 
+      - alert: HighwaterScheduleFailing
+        expr: |
+          sum by (job) (increase(highwater_schedule_occurrences_total{outcome="refused"}[10m])) > 0
+          or sum by (job) (highwater_schedule_blocked_partitions) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A schedule of {{ $labels.job }} cannot store its messages"
+          description: "`highwater cluster health` names the cause."
+
       - alert: HighwaterProducersHeldBack
         expr: highwater_produce_in_flight_bytes > 0.9 * highwater_produce_in_flight_limit_bytes
         for: 5m

@@ -148,6 +148,22 @@ tests:
       # Ten minutes later, nobody needs to hear of them again.
       - {expr: 'ALERTS{alertname="HighwaterDeadLetters"}', eval_time: 38m, exp_samples: []}
 
+  - name: a schedule that is refused, and later one that is blocked
+    interval: 1m
+    input_series:
+      - {series: 'highwater_schedule_occurrences_total{job="highwater", instance="a", outcome="stored"}', values: '0+1x40'}
+      - {series: 'highwater_schedule_occurrences_total{job="highwater", instance="a", outcome="refused"}', values: '0x5 1x35'}
+      - {series: 'highwater_schedule_blocked_partitions{job="highwater", instance="a"}', values: '0x30 1x10'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="HighwaterScheduleFailing"}', eval_time: 4m, exp_samples: []}
+      - {expr: 'ALERTS{alertname="HighwaterScheduleFailing"}', eval_time: 25m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="HighwaterScheduleFailing"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{labels: '{alertname="HighwaterScheduleFailing"}', value: 1}]
+
   - name: a backlog needs workers, and delayed messages do not
     interval: 1m
     input_series:

@@ -147,6 +147,7 @@ struct Reading {
     leased: u64,
     delayed: usize,
     workers: u64,
+    is_limited: bool,
 }
 
 impl Reading {
@@ -160,7 +161,8 @@ impl Reading {
                 handle.scope().call(read).unwrap_or_default()
             }
             Held::Dormant(summary) => {
-                let of_empty = |totals| Self { totals, open: 0, dead: 0, leased: 0, delayed: 0, workers: 0 };
+                let of_empty =
+                    |totals| Self { totals, open: 0, dead: 0, leased: 0, delayed: 0, workers: 0, is_limited: false };
                 summary.queues.iter().cloned().map(of_empty).collect()
             }
         }
@@ -176,18 +178,22 @@ impl Reading {
             leased: load.map_or(0, |load| load.leased as u64),
             delayed: load.map_or(0, |load| load.delayed),
             workers: activity.workers(group).all.into(),
+            is_limited: activity.is_limited(group),
         }
     }
 }
 
 type ValueOf = fn(&Reading) -> Value;
 
-const METRICS: [(Family, ValueOf); 7] = [
+const METRICS: [(Family, ValueOf); 8] = [
     (Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"), |it| {
         it.open.into()
     }),
     (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |it| {
         it.totals.is_paused.into()
+    }),
+    (Family::gauge("queue_limited", "1 while a limit on rate or concurrency holds messages back, else 0"), |it| {
+        it.is_limited.into()
     }),
     (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |it| {
         it.totals.acked.into()

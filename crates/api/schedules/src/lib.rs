@@ -16,6 +16,7 @@ mod agenda;
 mod changes;
 mod copied;
 mod describe;
+mod health;
 mod message;
 mod metrics;
 mod progress;

@@ -66,6 +66,7 @@ impl AdminService {
         let mirrors =
             if without.is_none() { self.as_node().mirrors().mirror_health().await } else { Default::default() };
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
+        let schedules = if without.is_none() { self.schedules().schedule_problems() } else { Vec::new() };
         let audit = if without.is_none() { self.audit_problem(&image) } else { None };
         let survey = survey_of(&described);
         let reports = described.into_iter().map(|(node, described)| (node, health_report(described))).collect();
@@ -102,6 +103,7 @@ impl AdminService {
                 .chain(audit)
                 .chain(transactions)
                 .chain(queues.problems)
+                .chain(schedules)
                 .chain(mirrors.problems)
                 .collect(),
             notices: [queues.notices, mirrors.notices, risks.collect()].concat(),

@@ -114,6 +114,12 @@ pub(super) async fn a_queue_at_its_concurrency_says_so_and_is_not_stuck(scene: &
     })
     .await;
     assert_eq!(health(cluster).await, "");
+    let (_, metrics) =
+        cluster.http_text(cluster.leader(QUEUE).unwrap(), "GET /metrics", "", &Value::Null).await.unwrap();
+    assert!(
+        metrics.lines().any(|line| line.starts_with("highwater_queue_limited{") && line.ends_with(" 1")),
+        "{metrics}"
+    );
     drop(other);
     assert_eq!(one.settle(&held, true).await, Outcome::Done);
     assert_eq!(one.ack_next().await, "b");

@@ -185,8 +185,16 @@ fn each_occurrence_needs_the_permission_of_the_owner() {
         until("occurrences are refused", async || show(&first, "tick").await["refused"].as_u64() >= Some(2)).await;
         let status = show(&first, "tick").await;
         assert!(status["problem"].to_string().contains("'second' may not write"), "{status}");
+        let problems = async || {
+            let health = cluster.admin(0, async |admin| admin.cluster_health(Default::default()).await).await;
+            format!("{:?}", health.unwrap().problems)
+        };
+        let said = problems().await;
+        assert!(said.contains(&format!("schedule 'tick' of topic '{QUEUE}' stores nothing: its owner")), "{said}");
+        assert!(!said.contains("'kept'"), "{said}");
         assert!(show(&first, "kept").await["stored"].as_u64() >= Some(2), "the same batch has other schedules");
         assert_eq!(set(&first, "tick", json!({"every": "1s"})).await["owner"], "first");
         until("it runs again", async || show(&first, "tick").await["runs"][0]["outcome"] == "stored").await;
+        assert!(!problems().await.contains("schedule"));
     });
 }
