@@ -110,6 +110,12 @@ final class Features {
         try (JMSContext shop = Nodes.connect(3, JMSContext.AUTO_ACKNOWLEDGE, options)) {
             try (JMSConsumer consumer = shop.createDurableConsumer(topic, "high", "price > 10", false)) {
                 Nodes.expect(Nodes.drain(consumer), List.of("high"));
+                try (JMSContext second = shop.createContext(JMSContext.AUTO_ACKNOWLEDGE)) {
+                    second.createDurableConsumer(topic, "high", "price > 10", false);
+                    throw new AssertionError("a subscription that is not shared has two consumers");
+                } catch (JMSRuntimeException refusal) {
+                    Nodes.expect(refusal.getClass().getSimpleName(), "JMSRuntimeException");
+                }
             }
             shop.unsubscribe("high");
             here.createProducer().setProperty("price", 50).send(topic, "for nobody");

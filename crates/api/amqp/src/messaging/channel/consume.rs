@@ -199,7 +199,12 @@ impl Channel {
         };
         let answer = self.links.call(address, Call::Subscribe(subscription.clone())).await?;
         if answer.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
-            return Err(Misuse::InExclusiveUse(&queue).into());
+            let mut refusal = Refusal::from(Misuse::InExclusiveUse(&queue));
+            // AMQP 0-9-1 calls this a refused access, which a client of JMS would report as a missing permission.
+            if request.link.is_some() {
+                refusal.kind = RefusalKind::Locked;
+            }
+            return Err(refusal);
         }
         Ok(Subscribed { address: Some(address), subscription, timeout_ms })
     }
