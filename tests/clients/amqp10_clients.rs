@@ -4,19 +4,12 @@
 
 use std::process::Command;
 
-use highwater_tests::binary::highwater_binary;
-use highwater_tests::cluster::Cluster;
 use highwater_tests::compose::root;
 use highwater_tests::examples::{Kit, installed_or_skip};
-use highwater_tests::kafka_clients::supervise;
 
-async fn run(name: &str, command: &mut Command, nodes: u64) {
-    let mut cluster = Cluster::new(&highwater_binary(), nodes, &[]).await;
-    cluster.start().await;
-    let addresses: Vec<&str> = (1..=nodes).map(|node| cluster.amqp_address(node)).collect();
-    command.current_dir(root().join("tests/amqp10_clients")).env("AMQP_SERVERS", addresses.join(","));
-    supervise(name, command, &mut cluster).await;
-}
+use crate::amqp_clients::run_in;
+
+const FOLDER: &str = "amqp10_clients";
 
 /// Compiles a program of JMS, for which any warning is an error, and runs it.
 async fn run_jms(program: &str, nodes: u64) {
@@ -24,10 +17,11 @@ async fn run_jms(program: &str, nodes: u64) {
     let classes = tempfile::tempdir().expect("a temporary folder");
     let class_path = format!("{}/*:{}", jars.display(), classes.path().display());
     let mut compiler = Command::new("javac");
-    compiler.current_dir(root().join("tests/amqp10_clients")).args(["-Xlint:all", "-Werror", "-cp", &class_path]);
+    compiler.current_dir(root().join("tests").join(FOLDER)).args(["-Xlint:all", "-Werror", "-cp", &class_path]);
     compiler.arg("-d").arg(classes.path()).arg("Nodes.java").arg(format!("{program}.java"));
     assert!(compiler.status().expect("javac starts").success());
-    run(program, Command::new("java").args(["-XX:TieredStopAtLevel=1", "-cp", &class_path, program]), nodes).await;
+    run_in(FOLDER, program, Command::new("java").args(["-XX:TieredStopAtLevel=1", "-cp", &class_path, program]), nodes)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,5 +42,6 @@ async fn transacted_sessions_move_each_message_once_while_nodes_are_killed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rhea_works_with_three_nodes() {
     let Some(packages) = installed_or_skip(Kit::Rhea, env!("CARGO_TARGET_TMPDIR")) else { return };
-    run("rhea", Command::new("node").arg("rhea.cjs").env("NODE_PATH", packages.join("node_modules")), 3).await;
+    run_in(FOLDER, "rhea", Command::new("node").arg("rhea.cjs").env("NODE_PATH", packages.join("node_modules")), 3)
+        .await;
 }

@@ -22,11 +22,12 @@ const FEATURES: [&str; 9] = [
     "test_exchange_types.py",
 ];
 
-async fn run(name: &str, command: &mut Command, nodes: u64) {
+/// Runs a program against a new cluster, in a folder of `tests`.
+pub(crate) async fn run_in(folder: &str, name: &str, command: &mut Command, nodes: u64) {
     let mut cluster = Cluster::new(&highwater_binary(), nodes, &[]).await;
     cluster.start().await;
     let addresses: Vec<&str> = (1..=nodes).map(|node| cluster.amqp_address(node)).collect();
-    command.current_dir(root().join("tests/amqp_clients")).env("AMQP_SERVERS", addresses.join(","));
+    command.current_dir(root().join("tests").join(folder)).env("AMQP_SERVERS", addresses.join(","));
     command.env("HTTP_SERVER", cluster.http_address(nodes)).env("KAFKA_SERVERS", cluster.kafka_addresses());
     supervise(name, command, &mut cluster).await;
 }
@@ -37,7 +38,7 @@ async fn pytest(files: &[&str], nodes: u64) {
     // Nothing is captured, because requests to kill a node use standard output and input.
     command.args(["-m", "pytest", "-q", "--capture=no", "--tb=short", "--show-capture=no", "--durations=5"]);
     command.args(["-p", "no:cacheprovider", "-p", "no:asyncio"]).args(files).env("PYTHONDONTWRITEBYTECODE", "1");
-    run("pytest", &mut command, nodes).await;
+    run_in("amqp_clients", "pytest", &mut command, nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -63,5 +64,11 @@ async fn celery_works_with_three_nodes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn amqplib_works_with_three_nodes() {
     let Some(packages) = installed_or_skip(Kit::Node, env!("CARGO_TARGET_TMPDIR")) else { return };
-    run("amqplib", Command::new("node").arg("amqplib.cjs").env("NODE_PATH", packages.join("node_modules")), 3).await;
+    run_in(
+        "amqp_clients",
+        "amqplib",
+        Command::new("node").arg("amqplib.cjs").env("NODE_PATH", packages.join("node_modules")),
+        3,
+    )
+    .await;
 }

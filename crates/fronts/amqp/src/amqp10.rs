@@ -11,7 +11,6 @@ mod session;
 use highwater_amqp_wire::amqp10::{Error, Frame, Map, Performative, condition};
 use highwater_amqp_wire::{Code, Exception};
 use highwater_routing::amqp10::{Value, put_map};
-use highwater_types::NodeId;
 
 pub(crate) use self::dispatch::Sessions;
 use crate::limits::FRAME_BYTES_MAX;
@@ -33,8 +32,4 @@ pub(crate) fn close_with(exception: &Exception) -> Performative {
         });
     }
     Performative::Close(Some(Box::new(error)))
-}
-
-fn name_of_node(node: NodeId) -> String {
-    format!("highwater@{node}")
 }

@@ -72,7 +72,8 @@ impl Dispatcher {
                 self.hear(input).await?;
                 continue;
             };
-            let (limit, began) = (self.shared.front.client_timeout, clock.instant());
+            let limit = self.shared.front.client_timeout;
+            let began = clock.instant();
             timeout(limit.saturating_sub(waited), self.hear(input)).await.map_err(|_| {
                 let text = format!("the body of a message did not arrive within {limit:?} (limits.message_timeout)");
                 Exception::new(Code::ResourceError, text)

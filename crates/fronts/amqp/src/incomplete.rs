@@ -111,7 +111,8 @@ impl Incomplete {
 
     async fn charge(&mut self, shared: &Shared, bytes: usize) -> Result<Arc<BytePermit>, Exception> {
         let overdraft = async {
-            let permit = match self.overdraft.upgrade().filter(|_| !self.waits.is_empty()) {
+            let held = if self.waits.is_empty() { None } else { self.overdraft.upgrade() };
+            let permit = match held {
                 Some(permit) => permit,
                 None => Arc::new(take(&shared.overdraft, 1).await?),
             };

@@ -260,5 +260,5 @@ fn merged(parts: impl IntoIterator<Item = Value>) -> Value {
 }
 
 fn node_name(node: u64) -> String {
-    format!("highwater@{node}")
+    highwater_routing::node_name::node_name(highwater_types::NodeId::new(node))
 }

@@ -9,6 +9,7 @@ pub mod limit;
 pub mod message;
 pub mod misuse;
 pub mod name_pattern;
+pub mod node_name;
 pub mod pattern;
 pub mod refusal;
 pub mod selector;

@@ -40,6 +40,15 @@ struct Counts {
 
 message! { Counts { user_connections = 1, user_channels = 2, vhost_connections = 3, container_connections = 4 } }
 
+/// What the nodes know about other connections with a container id.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Namesake {
+    Found,
+    Absent,
+    /// The nodes that have answered have none.
+    Unknown,
+}
+
 impl NodeCall for CountConnections {
     const FORMAT: u8 = 0x48;
     const PATH: &'static [u32] = &[];
@@ -62,30 +71,31 @@ impl Connection {
         let service = &self.virtual_host().service;
         service.require(FeatureLevel::AMQP_10, "AMQP 1.0")?;
         if is_sole && let Some(container) = self.container() {
-            let (is_shared, is_certain) = self.find_namesake(&container).await;
-            if is_shared {
+            let namesake = self.find_namesake(&container).await;
+            if namesake == Namesake::Found {
                 return Err(Misuse::ContainerInUse(&container).into());
             }
-            self.with_info(|info| info.may_have_namesake = !is_certain);
+            self.with_info(|info| info.may_have_namesake = namesake == Namesake::Unknown);
         }
         Ok(())
     }
 
     /// Resolves if a node that was silent when this connection took its container id has a connection with that id.
     pub(super) async fn until_namesake(&self) -> Option<Refusal> {
-        let container = self.with_info(|info| info.may_have_namesake)?.then(|| self.container())??;
-        let mut was_shared = false;
+        if !self.with_info(|info| info.may_have_namesake)? {
+            return None;
+        }
+        let container = self.container()?;
+        let mut last = Namesake::Unknown;
         loop {
             sleep(RECHECK_INTERVAL).await;
-            let (is_shared, is_certain) = self.find_namesake(&container).await;
-            // Twice, because a node that returns may not have noticed yet that its client has left.
-            if is_shared && was_shared {
-                return Some(Misuse::ContainerInUse(&container).into());
+            let namesake = self.find_namesake(&container).await;
+            match namesake {
+                Namesake::Absent => return None,
+                // Twice, because a node that returns may not have noticed yet that its client has left.
+                Namesake::Found if last == Namesake::Found => return Some(Misuse::ContainerInUse(&container).into()),
+                Namesake::Found | Namesake::Unknown => last = namesake,
             }
-            if is_certain && !is_shared {
-                return None;
-            }
-            was_shared = is_shared;
         }
     }
 
@@ -93,13 +103,18 @@ impl Connection {
         self.with_info(|info| info.peer.container.clone()).flatten()
     }
 
-    /// Returns whether another connection has this container id, and whether all nodes have answered.
-    async fn find_namesake(&self, container: &str) -> (bool, bool) {
+    async fn find_namesake(&self, container: &str) -> Namesake {
         let service = &self.virtual_host().service;
         let vhost = self.virtual_host().name().to_owned();
         let question = CountConnections { user: None, vhost, container: Some(container.to_owned()) };
         let (counts, answers) = service.count_everywhere(question).await;
-        (counts.container_connections > 1, answers >= service.router.image().nodes().count())
+        if counts.container_connections > 1 {
+            Namesake::Found
+        } else if answers >= service.router.image().nodes().count() {
+            Namesake::Absent
+        } else {
+            Namesake::Unknown
+        }
     }
 
     /// Fails if this connection, or its newest channel, is beyond a limit of that kind.

@@ -8,13 +8,13 @@ use highwater_amqp_wire::{Code, Exception};
 use highwater_routing::amqp10::{Value, put_map};
 use highwater_routing::extensions::RABBITMQ_VERSION;
 use highwater_routing::limit::Limit;
+use highwater_routing::node_name::node_name;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_service::messaging::Peer;
 use highwater_service::{RequestHead, Session};
 use highwater_types::NodeId;
 
-use super::name_of_node;
 use crate::connection::End;
 use crate::handshake::{Handshake, Opened, Terms};
 use crate::limits::{
@@ -150,7 +150,7 @@ fn terms_of(open: &Open, name: &str) -> Result<Terms, Exception> {
 
 /// Without a node, the answer says that an error follows.
 fn answer(node: Option<NodeId>) -> Open {
-    let node = node.map(name_of_node);
+    let node = node.map(node_name);
     let properties = Map::written(|out| {
         put_map(out, |map| {
             map.add(Value::Symbol("product")).add("Highwater");

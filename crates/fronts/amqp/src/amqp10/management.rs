@@ -8,6 +8,7 @@ use highwater_routing::amqp10::{
     Compound, Items, Payload, Property, Sections, Value, put_composite, put_descriptor, put_list, put_map, put_table,
     put_texts, section, table_of,
 };
+use highwater_routing::node_name::node_name;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{Binding, Creator, Destination};
@@ -15,7 +16,6 @@ use highwater_service::messaging::Channel;
 use highwater_service::topology::{DeclareExchange, DeclareQueue, VirtualHost};
 use highwater_service::{Guest, Session};
 
-use super::name_of_node;
 use crate::login;
 
 /// The most bytes of a request, which leaves room for a large token.
@@ -132,9 +132,9 @@ impl Management<'_> {
             map.add("auto_delete").add(queue.is_auto_delete).add("exclusive").add(queue.owner.is_some());
             map.add("message_count").add(status.ready).add("consumer_count").add(status.consumers);
             map.add("arguments").add_with(|out| put_table(out, false, &queue.arguments));
-            map.add("replicas").add_with(|out| put_texts(out, false, replicas.iter().copied().map(name_of_node)));
+            map.add("replicas").add_with(|out| put_texts(out, false, replicas.iter().copied().map(node_name)));
             if let Some(leader) = leader {
-                map.add("leader").add(name_of_node(leader).as_str());
+                map.add("leader").add(node_name(leader).as_str());
             }
         };
         Ok(Response::new(if is_new { "201" } else { "200" }, |out| put_map(out, write)))

@@ -30,7 +30,8 @@ impl Task {
         let pause = self.channel.prepay(&received.message);
         // Only the client can end a transaction, so the service limits those by itself.
         let bytes = if self.is_transactional { 0 } else { received.message.size() + self.channel.owed_bytes() };
-        let permits = match self.shared.try_admit(bytes).filter(|_| pause.is_none()) {
+        let admitted = if pause.is_none() { self.shared.try_admit(bytes) } else { None };
+        let permits = match admitted {
             Some(permits) => permits,
             None => Box::pin(self.wait_for_admission(pause, bytes)).await?,
         };

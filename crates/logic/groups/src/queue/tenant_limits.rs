@@ -44,7 +44,8 @@ pub enum TenantError {
 /// Applies changes to the limits of tenants by name.
 pub(super) fn apply(tenants: &mut BTreeMap<String, TenantLimits>, changes: &[TenantChange]) {
     for TenantChange { tenant, resets, limits } in changes {
-        let before = tenants.remove(tenant).filter(|_| !resets).unwrap_or_default();
+        let stored = tenants.remove(tenant).unwrap_or_default();
+        let before = if *resets { TenantLimits::default() } else { stored };
         let rate = limits.rate.or(before.rate);
         let concurrency = limits.concurrency.or(before.concurrency);
         if rate.is_some() || concurrency.is_some() {

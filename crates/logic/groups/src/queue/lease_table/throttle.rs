@@ -63,7 +63,7 @@ impl LeaseTable {
 
     /// Returns when a rate lets the next message through, if it holds some back.
     pub(super) fn next_token_at(&self, view: View<'_>) -> Option<Moment> {
-        let pace = view.pace().filter(|_| self.ready_count() > 0);
+        let pace = if self.ready_count() > 0 { view.pace() } else { None };
         let of_queue = pace.and_then(|pace| self.bucket.next_token_at(pace, view.now()));
         of_queue.into_iter().chain(self.tenants.next_timer()).min()
     }

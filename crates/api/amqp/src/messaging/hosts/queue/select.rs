@@ -81,7 +81,7 @@ impl QueueHost<'_> {
         let offered: Vec<_> = selection.untried.iter().take(ROUND_MAX).copied().collect();
         let (taken, bodies) = self.store.hold_among(room, offered.clone()).await?;
         // Without a stall, the engine has not looked at those behind the last lease.
-        let last = taken.leases.last().filter(|_| taken.stall.is_none()).map(|lease| lease.offset);
+        let last = if taken.stall.is_none() { taken.leases.last().map(|lease| lease.offset) } else { None };
         let tried = offered.iter().position(|head| Some(head.offset) == last).map_or(offered.len(), |at| at + 1);
         if let Some(selection) = self.selecting.selections.get_mut(class) {
             selection.note_tried(tried);
@@ -106,7 +106,8 @@ impl QueueHost<'_> {
                 }
                 message => message?,
             };
-            if let Some(message) = message.filter(|_| is_shown)
+            if is_shown
+                && let Some(message) = message
                 && !self.send_copy(head.offset, message)
             {
                 break;
