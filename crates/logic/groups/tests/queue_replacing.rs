@@ -177,6 +177,49 @@ fn the_cap_does_not_keep_a_job_that_has_been_delivered() {
 }
 
 #[test]
+fn a_job_that_the_cap_has_kept_is_replaced_after_a_failure_under_any_leader() {
+    for (changes_leader, is_successor_done) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut world = World::new(config());
+        world.produce(Some(1), 0);
+        world.wait(WITHIN_MS);
+        world.produce(Some(1), if is_successor_done { 0 } else { 3_600_000 });
+        assert_eq!(world.take(), Some(0));
+        world.decide(Command::Settle { worker: worker(), outcomes: vec![(world.leases[&0], Outcome::Unsent)] });
+        assert_eq!(world.take(), Some(0), "no worker has tried it");
+        if is_successor_done {
+            assert_eq!(world.take(), Some(1));
+            world.ack(1);
+        }
+        if changes_leader {
+            world.decide(Command::HandOver);
+            world.leader.crash();
+            world.settle_down();
+        }
+        let failure = Outcome::Fail { reason: Reason::new("down"), retry_after_ms: Some(1_000) };
+        world.decide(Command::Settle { worker: worker(), outcomes: vec![(world.leases[&0], failure)] });
+        world.wait(2_000);
+        assert_eq!(world.take(), None, "{changes_leader}, {is_successor_done}");
+        assert_eq!(world.replaced_by(0), Some(1));
+    }
+}
+
+#[test]
+fn a_job_is_replaced_whatever_becomes_of_its_successor() {
+    let mut world = World::new(config());
+    for number in 0..2 {
+        world.produce(Some(1), 0);
+        assert_eq!(world.take(), Some(number));
+    }
+    let reason = || Reason::new("down");
+    for (number, outcome) in [(1, Outcome::Reject { reason: reason() }), (0, Outcome::Lost { reason: reason() })] {
+        world.decide(Command::Settle { worker: worker(), outcomes: vec![(world.leases[&number], outcome)] });
+    }
+    world.wait(0);
+    assert_eq!(world.take(), None);
+    assert_eq!(world.replaced_by(0), Some(1));
+}
+
+#[test]
 fn the_successor_of_an_ordered_message_does_not_wait_for_the_commit() {
     let mut world = World::new(QueueConfig { order: Order::Key, ..config() });
     world.produce(Some(1), 0);
@@ -324,7 +367,7 @@ proptest! {
                     if let Some(number) = world.leases.keys().next().copied() {
                         world.ack(number);
                         model.open.remove(&number);
- model.outdated.remove(&number);
+                        model.outdated.remove(&number);
                     }
                 }
                 Op::Wait(ms) => world.wait(ms),

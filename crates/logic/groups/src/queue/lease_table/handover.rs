@@ -63,6 +63,9 @@ impl LeaseTable {
             }
             workers.entry(worker.clone()).or_default().push(lease);
         }
+        if let Some(index) = &mut self.key_index {
+            index.note_tried(step, workers.values().flatten().map(|lease| lease.token.offset));
+        }
         let knows_deliveries = self.handed.passes_deliveries && step.view.queue.start() < step.view.context.log_end;
         let assignments = self.hand_over_assignments(step.view.now(), limits::HANDOVER_BYTES_MAX.saturating_sub(bytes));
         if !workers.is_empty() || knows_deliveries || assignments.is_some() {

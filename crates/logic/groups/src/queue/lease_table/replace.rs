@@ -7,7 +7,8 @@
 //! - Only a message that has a later one with its key is replaced, and never one that a worker has. If the
 //!   worker does not finish it, it is replaced then, also under another leader.
 //! - Messages replace each other for `replace_within_ms` from the first of them. Then one that has not been delivered
-//!   yet stays.
+//!   yet stays, until a worker has tried it. The next leader cannot tell whether that was before its successor came, so it
+//!   is then replaced like any other.
 //! - A key that is not in the index costs a delivery, and never a message.
 
 use std::collections::HashMap;
@@ -41,7 +42,9 @@ pub(super) struct KeyIndex {
     inherited: HashMap<Offset, Timestamp>,
     /// The messages that were in flight when their successors were read.
     outdated: HashMap<Offset, Replacement>,
-    /// Those of them that wait again.
+    /// The messages that have stayed because of the cap, with the replacements that follow if they fail.
+    kept: HashMap<Offset, Replacement>,
+    /// The outdated messages that wait again.
     returned: Vec<Replacement>,
     /// The number of offsets to read before the keys of finished messages are removed.
     offsets_to_sweep: u64,
@@ -71,6 +74,7 @@ impl KeyIndex {
             newest: HashMap::new(),
             inherited,
             outdated,
+            kept: HashMap::new(),
             returned: Vec::new(),
             offsets_to_sweep: 0,
             cursor: view.queue.start(),
@@ -80,7 +84,8 @@ impl KeyIndex {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        (self.newest.capacity() + self.inherited.capacity() + self.outdated.capacity()) * PLACE_BYTES
+        (self.newest.capacity() + self.inherited.capacity() + self.outdated.capacity() + self.kept.capacity())
+            * PLACE_BYTES
     }
 
     /// Notes that a message is about to wait for a worker.
@@ -90,6 +95,16 @@ impl KeyIndex {
 
     pub(super) fn note_finished(&mut self, offset: Offset) {
         self.outdated.remove(&offset);
+        self.kept.remove(&offset);
+    }
+
+    /// Notes that workers have tried these messages, so that the cap no longer keeps them.
+    pub(super) fn note_tried(&mut self, step: &mut Step<'_>, offsets: impl IntoIterator<Item = Offset>) {
+        let replacements: Vec<_> = offsets.into_iter().filter_map(|offset| self.kept.remove(&offset)).collect();
+        if !replacements.is_empty() {
+            self.outdated.extend(replacements.iter().map(|replacement| (replacement.offset, *replacement)));
+            step.record(Change::Replaced { replacements });
+        }
     }
 
     pub(super) fn has_returned(&self) -> bool {
@@ -112,9 +127,11 @@ impl KeyIndex {
         self.newest.shrink_to(2 * self.newest.len());
         self.inherited.retain(|offset, _| *offset >= self.cursor);
         self.inherited.shrink_to_fit();
-        self.outdated.retain(|offset, _| queue.is_open(*offset));
-        self.outdated.shrink_to(2 * self.outdated.len());
-        self.offsets_to_sweep = (self.newest.len() + self.inherited.len()) as u64 / 4;
+        for replacements in [&mut self.outdated, &mut self.kept] {
+            replacements.retain(|offset, _| queue.is_open(*offset));
+            replacements.shrink_to(2 * replacements.len());
+        }
+        self.offsets_to_sweep = (self.newest.len() + self.inherited.len() + self.kept.len()) as u64 / 4;
     }
 }
 
@@ -165,8 +182,14 @@ impl LeaseTable {
         }
         let own_since = index.inherited.remove(&message.offset).unwrap_or(message.timestamp);
         index.newest.insert(key, Newest { offset: message.offset, since: own_since });
-        let earlier = earlier.filter(|earlier| self.may_replace(step.view, *earlier, message))?;
+        let earlier = earlier.filter(|earlier| may_replace(step.view, earlier.offset))?;
         let replacement = Replacement { offset: earlier.offset, by: message.offset, since: own_since };
+        if self.is_overdue(step.view, earlier, message) {
+            if index.kept.len() < step.view.entries_max() {
+                index.kept.insert(earlier.offset, replacement);
+            }
+            return None;
+        }
         if !self.cancel_replaced(step, earlier.offset) {
             // Its wait has ended with its delivery, so the newer one does not continue it.
             index.outdated.insert(earlier.offset, replacement);
@@ -200,15 +223,19 @@ impl LeaseTable {
         true
     }
 
-    fn may_replace(&self, view: View<'_>, earlier: Newest, newer: &Message) -> bool {
+    /// Returns whether a message has waited for as long as the cap allows, and has not been tried.
+    fn is_overdue(&self, view: View<'_>, earlier: Newest, newer: &Message) -> bool {
         let is_leased = self.slots.get(earlier.offset).is_some_and(|slot| matches!(slot.state, State::Leased { .. }));
         let has_failed = view.queue.entry(earlier.offset).is_some_and(|entry| entry.attempts > 0);
         let has_waited = newer.timestamp.ms_since(earlier.since) >= view.config().replace_within_ms;
-        let is_overdue = has_waited && !is_leased && !has_failed;
-        // Each one that ends out of turn takes room in the window, which deliveries need more.
-        let has_room = view.queue.done().len() < view.entries_max() / 2;
-        view.queue.is_open(earlier.offset) && !is_overdue && !is_redriven(view.queue, earlier.offset) && has_room
+        has_waited && !is_leased && !has_failed
     }
+}
+
+fn may_replace(view: View<'_>, offset: Offset) -> bool {
+    // Each one that ends out of turn takes room in the window, which deliveries need more.
+    let has_room = view.queue.done().len() < view.entries_max() / 2;
+    view.queue.is_open(offset) && !is_redriven(view.queue, offset) && has_room
 }
 
 /// Returns whether an operator has asked for this very message.

@@ -231,6 +231,9 @@ impl LeaseTable {
             let retry_at = view.wall().plus_ms(after_ms);
             let attempt = view.affordable(attempt, entry.is_none_or(|entry| entry.journal.is_empty()));
             step.record(Change::Failed { offset, attempts, retry_at, attempt });
+            if let Some(index) = &mut self.key_index {
+                index.note_tried(step, [offset]);
+            }
             Settled::WillRetry { attempts, after_ms }
         } else {
             let is_rejected = matches!(failure, Failure::Rejected);
