@@ -405,3 +405,34 @@ proptest! {
         run(Order::Partition, number, ops);
     }
 }
+
+fn produce(count: u64) -> Op {
+    Op::Produce { count, key: 0, priority: 3, tenant: 0, in_ms: None, ttl_ms: None }
+}
+
+fn purge(end: u64) -> Op {
+    Op::Send(Command::Purge { end: offset(end), holes: Holes::default() })
+}
+
+#[test]
+fn a_purge_under_a_new_leader_does_not_hide_a_reserved_message() {
+    let reserve = Op::Transact { worker: 0, decides: false, stray: None };
+    let ops = vec![produce(1), Op::Acquire { worker: 0, max: 1 }, reserve, Op::CommitLog(1), Op::Crash, purge(1)];
+    run(Order::None, 0, ops);
+}
+
+#[test]
+fn a_message_is_replayed_once_although_a_second_purge_of_it_is_in_flight() {
+    let replay = || Op::Replay { from: 0, count: 1 };
+    run(Order::None, 0, vec![produce(1), purge(1), purge(1), Op::CommitLog(1), replay(), Op::CommitLog(1), replay()]);
+}
+
+#[test]
+fn a_reserved_message_keeps_its_place_behind_one_that_has_become_due() {
+    let delayed = Op::Produce { count: 1, key: 0, priority: 3, tenant: 0, in_ms: Some(1_500), ttl_ms: None };
+    let acquire = || Op::Acquire { worker: 0, max: 1 };
+    let reserve = Op::Transact { worker: 0, decides: false, stray: None };
+    let mut ops = vec![delayed, produce(2), acquire(), reserve, Op::Wait(3_000), Op::CommitLog(3), Op::Crash];
+    ops.extend([acquire(), Op::Work { worker: 0, outcome: 0 }, Op::CommitLog(3), acquire()]);
+    run(Order::Partition, 1, ops);
+}

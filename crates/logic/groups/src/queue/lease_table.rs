@@ -130,6 +130,8 @@ pub struct LeaseTable {
     absent: RangeSet,
     /// Messages without a slot, not scanned or dead, about which a record is in flight.
     locked: BTreeSet<Offset>,
+    /// The finished messages whose replay is in flight. An earlier record about them may still come, and would unlock them.
+    replaying: BTreeSet<Offset>,
     /// The transactions whose reservations end with a record in flight.
     unreserving: BTreeSet<Transaction>,
     /// How often dead or finished messages have become deliverable again.
@@ -176,6 +178,7 @@ impl LeaseTable {
             rescans: RangeSet::default(),
             absent: RangeSet::default(),
             locked: transactions::reserved_messages(queue),
+            replaying: BTreeSet::new(),
             unreserving: BTreeSet::new(),
             reopenings: 0,
             leased_since_oldest: 0,

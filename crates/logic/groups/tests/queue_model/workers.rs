@@ -90,6 +90,8 @@ impl World {
         assert!(is_redriven || !is_over, "{at} has expired");
         let has_same_key = |other: &&Offset| message.key.is_some() && self.message(**other).key == message.key;
         let mut in_progress = self.reserved();
+        // Their workers have finished them, so they only have to stay ahead of later messages.
+        in_progress.retain(|reserved| *reserved < at);
         in_progress.extend(self.leases.keys());
         let before_it = match self.order {
             Order::None => 0,

@@ -158,11 +158,17 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::Timestamp;
+    use highwater_types::{ProducerEpoch, ProducerId, Timestamp};
     use proptest::prelude::*;
 
     use super::*;
     use crate::queue::{DeathCause, MessageResult, record};
+    use crate::transaction::{Producer, Transaction, TransactionalId};
+
+    fn transaction(number: u64) -> Transaction {
+        let producer = Producer { id: ProducerId::new(1), epoch: ProducerEpoch::new(0) };
+        Transaction { id: TransactionalId::new("t").unwrap(), producer, number }
+    }
 
     fn change(kind: u8, number: u64) -> Change {
         let (offset, at) = (Offset::new(number).unwrap(), Timestamp::from_ms(number.cast_signed()));
@@ -181,6 +187,7 @@ mod tests {
                 notes: vec![(vec![u8::from(number < 9)].into(), (!number.is_multiple_of(3)).then(Bytes::new))],
             },
             11 => Change::Retained { offset, record: Bytes::from_static(b"record") },
+            12 => Change::Reserved { transaction: transaction(number), ranges },
             _ => Change::Deleted,
         }
     }
@@ -209,7 +216,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_standby_reaches_each_state_of_its_source_through_valid_states(
-            rounds in prop::collection::vec(prop::collection::vec((0..2_usize, 0..13_u8, 0..20_u64), 0..12), 1..8),
+            rounds in prop::collection::vec(prop::collection::vec((0..2_usize, 0..14_u8, 0..20_u64), 0..12), 1..8),
         ) {
             let (mut source, mut standby) = (QueuesImage::default(), QueuesImage::default());
             for round in rounds {
@@ -224,6 +231,8 @@ mod tests {
                     image.queues().map(|(group, it)| (group.clone(), it.outline(), it.entries.clone())).collect::<Vec<_>>()
                 };
                 prop_assert_eq!(states(&standby), states(&source));
+                // No coordinator of the standby would end them, so their messages count as unfinished.
+                prop_assert!(standby.queues().all(|(_, queue)| queue.reservations().next().is_none()));
                 prop_assert_eq!((&standby.erased, &standby.notes), (&source.erased, &source.notes));
                 prop_assert_eq!(standby.changes_toward(&source, Offset::MAX), []);
             }

@@ -2,7 +2,9 @@
 //!
 //! Invariant: as with any scan ahead, a message whose order matters gets its slot only from the cursor.
 
-use highwater_types::Offset;
+use std::collections::HashSet;
+
+use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::breaker::Permit;
@@ -32,11 +34,14 @@ impl LeaseTable {
             Err(stall) => return (Vec::new(), Some(stall)),
         };
         let mut selected = Vec::new();
-        for message in messages {
+        // A selected message stays ready until all are leased, so one that is named twice would be leased twice.
+        let mut seen = HashSet::new();
+        for message in messages.iter().filter(|message| seen.insert(message.offset)) {
             if selected.len() >= max.min(room) {
                 break;
             }
             if self.may_scan_ahead(view, message) {
+                self.rescans.remove(OffsetRange::new(message.offset, message.offset.saturating_add(1)));
                 self.add_scanned(view, message, 0);
                 self.backlog.scanned_to = self.backlog.scanned_to.max(message.offset.saturating_add(1));
             }

@@ -74,6 +74,7 @@ impl LeaseTable {
             Change::Rescheduled { offset, .. } => self.index_rescheduled(view, *offset),
             Change::Redriven { ranges, .. } | Change::Replayed { ranges, .. } => {
                 for range in ranges {
+                    self.replaying.extract_if(range.start..range.end, |_| true).for_each(drop);
                     self.rescan(view, *range);
                 }
             }

@@ -41,7 +41,12 @@ impl LeaseTable {
             self.delays.remove(range);
         }
         // Keeps the messages that are not scanned from being delivered while the record is in flight.
-        self.pass_tenants(OffsetRange::new(self.cursor.min(end), end));
+        let passed = OffsetRange::new(self.cursor.min(end), end);
+        self.pass_tenants(passed);
+        // A reserved message stays, and needs its slot if its transaction is aborted.
+        for offset in self.locked.range(passed.start..passed.end).filter(|offset| queue.is_reserved(**offset)) {
+            self.rescans.insert(OffsetRange::new(*offset, offset.saturating_add(1)));
+        }
         self.cursor = self.cursor.max(end);
         let messages = usize::try_from(self.count_messages(queue, &waiting, holes));
         let absent: Vec<OffsetRange> = holes.empty_ranges().flat_map(|empty| waiting.take(empty)).collect();

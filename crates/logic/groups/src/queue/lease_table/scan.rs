@@ -147,7 +147,9 @@ impl LeaseTable {
         match until {
             // Later messages with its key have to wait, as they did under the leader that reserved it.
             _ if is_locked && view.queue.is_reserved(offset) => {
-                _ = self.key_of(&slot).map(|key| self.keys.hold(key, offset))
+                if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
+                    self.keys.wait(key, offset);
+                }
             }
             // A message with a record in flight is placed when that record is committed.
             _ if is_locked => {}
