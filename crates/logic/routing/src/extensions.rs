@@ -35,7 +35,7 @@ pub const TAG_PREFIX: &str = "amq.ctag-";
 /// The beginning of the role that stands for a tag of a user.
 pub const USER_TAG_PREFIX: &str = "rabbitmq.";
 /// The longest time to live of a message, as in RabbitMQ: ten years.
-const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
+pub(crate) const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
 
 /// Returns the time to live that a message names.
 pub fn expiration_ms(message: &Message) -> Result<Option<u64>, Refusal> {

@@ -5,7 +5,12 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use highwater_amqp_wire::amqp10::State;
+use highwater_groups::queue::{Answer, Command, GroupId, WorkerId};
+use highwater_groups::transaction::{Producer, Transaction, TransactionalId};
+use highwater_routing::topology::QUEUE_GROUP;
 use highwater_tests::Dice;
+use highwater_types::{ProducerEpoch, ProducerId};
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, pass_seconds, simulate};
@@ -103,5 +108,59 @@ fn each_message_is_in_its_source_or_once_in_both_targets() {
         found.sort();
         published.sort();
         assert_eq!(found, published);
+    });
+}
+
+/// A restore has this effect if the copy of the queue is newer than that of the coordinator.
+#[test]
+fn a_message_that_an_unknown_transaction_has_reserved_is_delivered_again() {
+    simulate(3, async |cluster| {
+        amqp::connect(cluster, 0).await.unwrap().declare(QUEUE).await;
+        cluster.lead(QUEUE, 1).await;
+        let mut session = amqp10::connect(cluster, 0).await.unwrap();
+        assert_eq!(session.publish(&address(QUEUE), "reserved", None).await, Some(State::Accepted));
+        let partition = cluster.replica(1, QUEUE).unwrap();
+        let queues = partition.queues();
+        let group = GroupId::new(QUEUE_GROUP).unwrap();
+        let worker = WorkerId::new("lost").unwrap();
+        let acquire = || Command::Acquire { worker: worker.clone(), max: 1, terms: Default::default() };
+        let token = loop {
+            let Ok(Answer::Acquire(acquired)) = queues.ask(&group, acquire()).await else { panic!("no answer") };
+            match acquired.leases.first() {
+                Some(lease) => break lease.token,
+                None => pass_seconds(1).await,
+            }
+        };
+        let producer = Producer { id: ProducerId::new(77), epoch: ProducerEpoch::new(0) };
+        let transaction = Box::new(Transaction { id: TransactionalId::new("lost").unwrap(), producer, number: 1 });
+        queues.ask(&group, Command::Reserve { worker, tokens: vec![token], transaction }).await.unwrap();
+        assert!(queues.with_image(|image| image.queue(&group).unwrap().reservations().count() == 1));
+        cluster.lead(QUEUE, 2).await;
+
+        pass_seconds(120).await;
+        let mut session = amqp10::connect(cluster, 0).await.unwrap();
+        assert_eq!(drain(&mut session, QUEUE).await, ["reserved"]);
+    });
+}
+
+#[test]
+fn a_commit_finishes_no_message_whose_result_reaches_no_queue() {
+    simulate(1, async |cluster| {
+        let mut owner = amqp::connect(cluster, 0).await.unwrap();
+        owner.declare(QUEUE).await;
+        owner.declare("gone").await;
+        let mut session = amqp10::connect(cluster, 0).await.unwrap();
+        assert_eq!(session.publish(&address(QUEUE), "order", None).await, Some(State::Accepted));
+        for target in ["/exchanges/amq.direct/unbound", "/queues/gone"] {
+            let transaction = session.declare().await.unwrap();
+            let (id, _) = session.take(&address(QUEUE)).await.unwrap().expect("the message has returned");
+            session.settle(id, State::Accepted, &transaction).await.unwrap();
+            session.publish(target, "invoice", Some(&transaction)).await.unwrap();
+            if target == "/queues/gone" {
+                cluster.ask("DELETE /api/queues/%2F/gone", Value::Null).await;
+            }
+            assert_eq!(amqp10::outcome_of(session.commit(&transaction).await), Outcome::Refused, "{target}");
+        }
+        assert_eq!(drain(&mut session, QUEUE).await, ["order"]);
     });
 }

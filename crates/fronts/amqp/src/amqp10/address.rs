@@ -58,8 +58,10 @@ impl Node {
         };
         let checked = |name: &str| (name.len() <= NAME_BYTES_MAX).then(|| shared_name(name)).ok_or_else(invalid);
         let name = |name: &str| if name.is_empty() { Err(invalid()) } else { checked(name) };
-        let segment =
-            |encoded: &str| if encoded.contains('/') { Err(invalid()) } else { decoded(encoded).ok_or_else(invalid) };
+        let segment = |encoded| match decoded(encoded) {
+            Some(text) if !encoded.contains('/') => Ok(text),
+            _ => Err(invalid()),
+        };
         if let Some(queue) = address.strip_prefix(QUEUES) {
             return name(&segment(queue)?).map(Self::Queue);
         }

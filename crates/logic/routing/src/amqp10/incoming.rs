@@ -8,6 +8,7 @@ use super::original::{Original, take_beginning};
 use super::sections::Sections;
 use super::tables::{name_of, seconds_of, to_table_value, uuid_text};
 use super::value::{Invalid, Items, Value};
+use crate::extensions::EXPIRATION_MS_MAX;
 use crate::message::{Message, Properties};
 use crate::table::{self, NAME_BYTES_MAX, Table};
 
@@ -93,6 +94,8 @@ fn properties_of(sections: &Sections<'_>, now: Timestamp) -> Result<Properties, 
     let [durable, priority, ttl] = std::array::from_fn(|_| header.field());
     // Clients write 0 for a message that never expires.
     let until_expiry = expiry.as_i64().filter(|at| *at > 0).map(|at| at.saturating_sub(now.as_ms()).max(0));
+    // Others write a time that never comes, such as the year 9999.
+    let until_expiry = until_expiry.filter(|ms| ms.unsigned_abs() <= EXPIRATION_MS_MAX);
     let mut headers = headers_of(sections);
     let message_id = id_of(message_id, "x-message-id", &mut headers);
     let correlation_id = id_of(correlation_id, "x-correlation-id", &mut headers);

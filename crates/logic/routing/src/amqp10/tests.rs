@@ -50,6 +50,19 @@ fn through_record(message: &Message) -> Message {
 }
 
 #[test]
+fn an_expiry_time_beyond_the_limit_of_a_time_to_live_never_comes() {
+    let expiring_at = |ms| {
+        let mut out = Vec::new();
+        put_composite(&mut out, section::PROPERTIES, |fields| {
+            (0..Property::AbsoluteExpiryTime as usize).for_each(|_| _ = fields.add(Value::Null));
+            fields.add(Value::Timestamp(ms));
+        });
+        crate::extensions::expiration_ms(&converted(&out)).unwrap()
+    };
+    assert_eq!([10_000, 253_402_300_799_000].map(expiring_at), [Some(1_000), None]);
+}
+
+#[test]
 fn every_kind_of_body_returns_byte_for_byte() {
     let bodies: [(&[u8], &[u8]); 8] = [
         (b"\x00\x53\x75\xb0\x00\x00\x00\x02ab", b"ab"),

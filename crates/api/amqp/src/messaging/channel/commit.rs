@@ -24,7 +24,7 @@ use highwater_runtime::Backoff;
 use highwater_types::{FeatureLevel, Offset, TopicPartition};
 
 use super::deliveries::Origin;
-use super::publish::{COPY_BYTES, Outgoing};
+use super::publish::{COPY_BYTES, Outgoing, exists};
 use super::transaction::Uncommitted::{RolledBack, Unknown};
 use super::{Channel, Settlement, Transaction, Uncommitted};
 
@@ -66,6 +66,9 @@ impl Channel {
     /// Removes from the transaction what needs no abort.
     async fn commit_all(&mut self, transaction: &mut Transaction) -> Committed {
         self.check_events().map_err(RolledBack)?;
+        for outgoing in &transaction.publications {
+            self.check_route(outgoing).map_err(RolledBack)?;
+        }
         let acks = acks_of(transaction);
         let copies: usize = transaction.publications.iter().map(|outgoing| outgoing.addresses.len()).sum();
         let steps = copies + acks.values().map(Vec::len).sum::<usize>();
@@ -168,14 +171,9 @@ impl Channel {
 
     fn plan(&self, publications: &[Outgoing]) -> Plan {
         let image = self.service.router.image();
-        let exists = |address: &&Address| match address {
-            Address::Queue { id, .. } => image.topology().queue_by_id(*id).is_some(),
-            Address::Partition { id } => image.topic_by_id(id.topic).is_some(),
-            Address::Replies { .. } => true,
-        };
         let mut plan = Plan::default();
         for outgoing in publications {
-            for address in outgoing.addresses.iter().filter(exists) {
+            for address in outgoing.addresses.iter().filter(|address| exists(&image, **address)) {
                 plan.bytes += outgoing.message.size();
                 plan.targets.entry(*address).or_insert_with(|| {
                     let Some(at) = self.partition_at(*address) else { return (None, 0) };

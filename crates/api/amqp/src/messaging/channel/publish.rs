@@ -6,9 +6,12 @@ use std::sync::atomic::Ordering;
 use futures_util::future::BoxFuture;
 use highwater_api_relay::protocol::{Address, Publication, Staging, Stamp, WhenFull};
 use highwater_api_relay::router::Delay;
+use highwater_metadata::MetadataImage;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::RESERVED_PREFIX;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{QuotaKind, Timestamp};
 
@@ -39,6 +42,8 @@ pub(super) struct Outgoing {
     pub(super) is_mandatory: bool,
     pub(super) permits: Vec<BytePermit>,
     pub(super) addresses: Vec<Address>,
+    /// True if its transaction must not commit unless it reaches a queue.
+    pub(super) needs_queue: bool,
     delay: Delay,
     deliver_at: Option<Timestamp>,
 }
@@ -47,6 +52,14 @@ impl Outgoing {
     /// Returns roughly how many bytes it takes in memory. With many queues, their addresses outweigh the message.
     pub(super) fn size(&self) -> usize {
         self.message.size() + self.addresses.capacity() * size_of::<Address>() + self.delay.size()
+    }
+}
+
+pub(super) fn exists(image: &MetadataImage, address: Address) -> bool {
+    match address {
+        Address::Queue { id, .. } => image.topology().queue_by_id(id).is_some(),
+        Address::Partition { id } => image.topic_by_id(id.topic).is_some(),
+        Address::Replies { .. } => true,
     }
 }
 
@@ -84,10 +97,35 @@ impl Channel {
         Ok(())
     }
 
-    /// Does the same when a transaction is committed.
-    pub async fn publish_in(&mut self, transaction: &mut Transaction, publish: Publish) -> Result<()> {
-        let outgoing = self.route(publish).await?;
+    /// Does the same when a transaction is committed. With `needs_queue`, a message without a route is refused.
+    pub async fn publish_in(
+        &mut self,
+        transaction: &mut Transaction,
+        publish: Publish,
+        needs_queue: bool,
+    ) -> Result<()> {
+        let mut outgoing = self.route(publish).await?;
+        // A reply whose temporary queue is gone is dropped, or else its request would be repeated until it is dead.
+        let is_reply =
+            outgoing.message.exchange.is_empty() && outgoing.message.routing_key.starts_with(RESERVED_PREFIX);
+        outgoing.needs_queue = needs_queue && !is_reply;
+        self.check_route(&outgoing)?;
         transaction.add(outgoing, &self.service)
+    }
+
+    /// Fails if a message needs a queue, and none of its queues exists.
+    pub(super) fn check_route(&self, outgoing: &Outgoing) -> Result<()> {
+        let image = self.service.router.image();
+        if !outgoing.needs_queue || outgoing.addresses.iter().any(|address| exists(&image, *address)) {
+            return Ok(());
+        }
+        let Message { exchange, routing_key, .. } = &*outgoing.message;
+        let text = if exchange.is_empty() {
+            format!("the queue '{routing_key}' does not exist, or was deleted")
+        } else {
+            format!("the exchange '{exchange}' has no route for the key '{routing_key}'")
+        };
+        Err(Refusal::new(RefusalKind::NotFound, text))
     }
 
     /// Returns the sequence in the [`Event::Confirm`] of the last message that was published.
@@ -108,7 +146,15 @@ impl Channel {
         if !is_prepaid {
             self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
         }
-        Ok(Outgoing { message: Arc::new(message), is_mandatory, permits, addresses, delay, deliver_at })
+        Ok(Outgoing {
+            message: Arc::new(message),
+            is_mandatory,
+            permits,
+            addresses,
+            needs_queue: false,
+            delay,
+            deliver_at,
+        })
     }
 
     /// Checks and completes a message. Returns its address if it is a direct reply.

@@ -28,7 +28,7 @@ pub(super) struct Unconfirmed {
 }
 
 /// What it means for a message to reach no queue.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Unrouted {
     /// Its topic has no subscription.
     Accepted,
@@ -125,7 +125,7 @@ impl Session {
         drop(memory);
         let publish =
             Publish { message: incoming.message, is_mandatory: false, permits, deliver_at: incoming.deliver_at };
-        match self.publish(&node, publish, transaction).await {
+        match self.publish(&node, publish, transaction, if_unrouted).await {
             Err(Refused::Connection(refusal)) => return Err(refusal.into()),
             Err(Refused::Link(error)) => return Ok(Err(error)),
             Ok(()) if transaction.is_some() => return Ok(Ok(Some(State::Accepted))),
@@ -169,15 +169,22 @@ impl Session {
         Ok(Box::pin(self.serve_until(shared.blocking(shared.admit(bytes)))).await??)
     }
 
-    async fn publish(&mut self, node: &Node, publish: Publish, transaction: Option<&Bytes>) -> Result<(), Refused> {
+    async fn publish(
+        &mut self,
+        node: &Node,
+        publish: Publish,
+        transaction: Option<&Bytes>,
+        if_unrouted: Unrouted,
+    ) -> Result<(), Refused> {
         if let Node::JmsQueue(name) = node
             && self.channel.would_make_queue(name)
         {
             Box::pin(self.channel.make_queue(name, Operation::Write)).await?;
         }
         let Some(id) = transaction else { return Ok(self.channel.publish(publish).await?) };
-        // A reply whose temporary queue is gone is dropped, or else its request would be repeated until it is dead.
-        Ok(self.channel.publish_in(self.transactions.get(id)?, publish).await?)
+        // The client may commit before it sees an outcome, so whatever would not be accepted has to fail the transaction.
+        let needs_queue = if_unrouted != Unrouted::Accepted;
+        Ok(self.channel.publish_in(self.transactions.get(id)?, publish, needs_queue).await?)
     }
 
     /// Tells the client the outcome of all messages up to a sequence. Returns the links that have to be detached.
