@@ -20,6 +20,7 @@ pub mod login;
 pub mod matching;
 pub mod metrics;
 pub mod permissions;
+pub mod problem;
 mod process_memory;
 pub mod protocol;
 mod proxies;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use highwater_proto::v1;
 use highwater_types::UserName;
 
+use crate::problem;
 use crate::service::Shared;
 use crate::{Budget, Budgets, ReaderMemory, locked};
 
@@ -21,10 +22,9 @@ impl Shared {
         if self.router.shortage().is_here() {
             nodes.push(self.router.node());
         }
-        let problem = |node| v1::Problem {
-            severity: v1::Severity::Warning.into(),
-            text: format!("node {node} is short of memory, so users that keep much in memory cannot add to it"),
-            advice: ADVICE.to_owned(),
+        let problem = |node| {
+            let text = format!("node {node} is short of memory, so users that keep much in memory cannot add to it");
+            problem::warning(text, ADVICE)
         };
         nodes.into_iter().map(problem).collect()
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_api_core::problem;
 use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{Mirror, Stage};
 use highwater_notation::text::{count, rounded_duration};
@@ -47,11 +48,7 @@ pub(crate) const fn advice(kind: Trouble) -> &'static str {
 }
 
 fn problem(mirror: &Mirror, text: &str, advice: impl Into<String>) -> v1::Problem {
-    v1::Problem {
-        severity: v1::Severity::Warning.into(),
-        text: format!("mirror '{}' {text}", mirror.name),
-        advice: advice.into(),
-    }
+    problem::warning(format!("mirror '{}' {text}", mirror.name), advice)
 }
 
 /// Returns the problems that only this node knows.

@@ -1,5 +1,6 @@
 //! Names the schedules whose occurrences are refused, as far as the client may see their topics.
 
+use highwater_api_core::problem;
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::Operation;
@@ -33,7 +34,7 @@ impl ScheduleService {
         if unlisted > 0 {
             texts.push(format!("and {unlisted} more schedules; `highwater schedule list` shows them"));
         }
-        let warning = |text| v1::Problem { severity: v1::Severity::Warning.into(), text, advice: ADVICE.to_owned() };
+        let warning = |text| problem::warning(text, ADVICE);
         texts.into_iter().map(warning).collect()
     }
 }

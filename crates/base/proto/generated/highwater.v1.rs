@@ -2003,6 +2003,9 @@ pub struct Problem {
     /// What to do about it.
     #[prost(string, tag = "3")]
     pub advice: ::prost::alloc::string::String,
+    /// If it follows from another problem, such as a node that is down: the text of that one.
+    #[prost(string, tag = "4")]
+    pub caused_by: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetNodeStateRequest {

@@ -542,14 +542,16 @@ class Notice(_message.Message):
     def __init__(self, text: _Optional[str] = ..., advice: _Optional[str] = ...) -> None: ...
 
 class Problem(_message.Message):
-    __slots__ = ("severity", "text", "advice")
+    __slots__ = ("severity", "text", "advice", "caused_by")
     SEVERITY_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     ADVICE_FIELD_NUMBER: _ClassVar[int]
+    CAUSED_BY_FIELD_NUMBER: _ClassVar[int]
     severity: Severity
     text: str
     advice: str
-    def __init__(self, severity: _Optional[_Union[Severity, str]] = ..., text: _Optional[str] = ..., advice: _Optional[str] = ...) -> None: ...
+    caused_by: str
+    def __init__(self, severity: _Optional[_Union[Severity, str]] = ..., text: _Optional[str] = ..., advice: _Optional[str] = ..., caused_by: _Optional[str] = ...) -> None: ...
 
 class SetNodeStateRequest(_message.Message):
     __slots__ = ("node", "state")

@@ -9,6 +9,7 @@ use highwater_types::Operation::{Alter, AlterConfigs, Create, Delete, Write};
 use highwater_types::{ErrorCode, ResourceKind, TopicName};
 
 use crate::login::Login;
+use crate::problem;
 use crate::{ApiError, Result, Service};
 
 impl Service {
@@ -52,11 +53,8 @@ impl Service {
     pub fn audit_problem(&self, image: &MetadataImage) -> Option<v1::Problem> {
         let name = TopicName::new(self.audit.topic()?).ok()?;
         let weakness = weakness_of(image, image.topic(&name)?)?;
-        Some(v1::Problem {
-            severity: v1::Severity::Warning.into(),
-            text: format!("the audit can lose events, because its topic '{name}' {weakness}"),
-            advice: "change the topic, or set auth.audit_topic to an unused name on every node".to_owned(),
-        })
+        let text = format!("the audit can lose events, because its topic '{name}' {weakness}");
+        Some(problem::warning(text, "change the topic, or set auth.audit_topic to an unused name on every node"))
     }
 }
 

@@ -88,7 +88,8 @@ impl AdminService {
                 Severity::Critical => v1::Severity::Critical,
             };
             let advice = problem.advice.to_owned();
-            Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
+            let caused_by = problem.caused_by.unwrap_or_default();
+            Some(v1::Problem { severity: severity.into(), text: problem.text, advice, caused_by })
         });
         // A shortage must not keep an operator from restarting a node with more memory.
         let memory = if without.is_none() { self.memory_problems() } else { Vec::new() };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_api_core::problem;
 use highwater_broker::cluster_description::{TRANSACTION_OVERDUE_MS, open_transactions};
 use highwater_metadata::Access;
 use highwater_proto::internal::v1::ReplicasDescribed;
@@ -39,7 +40,7 @@ impl AdminService {
             let more = lines.split_off(LISTED_MAX).len();
             lines.push(format!("and {more} more open transactions; `highwater transaction list` shows them"));
         }
-        let warning = |text| v1::Problem { severity: v1::Severity::Warning.into(), text, advice: ADVICE.to_owned() };
+        let warning = |text| problem::warning(text, ADVICE);
         lines.into_iter().map(warning).collect()
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_api_core::problem;
 use highwater_api_queues::Declared;
 use highwater_api_sqs::SqsOperations;
 use highwater_api_topology::Declarations;
@@ -43,7 +44,7 @@ impl AdminService {
             for (text, advice) in listed.chain(rest) {
                 let advice = advice.to_owned();
                 if matches!(cause, Cause::Unreadable | Cause::DeadFull | Cause::WindowFull | Cause::Breaker) {
-                    health.problems.push(v1::Problem { severity: v1::Severity::Warning.into(), text, advice });
+                    health.problems.push(problem::warning(text, advice));
                 } else {
                     health.notices.push(v1::Notice { text, advice });
                 }

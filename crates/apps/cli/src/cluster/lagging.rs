@@ -58,7 +58,12 @@ mod tests {
             "partition 0 of topic 'orders' has 2 of 3 replicas in sync; behind: [2]",
             "partition 1 of topic 'orders' has 2 of 3 replicas in sync; behind: [3]",
         ];
-        let problems = texts.map(|text| ProblemRow { severity: "warning", text: text.into(), advice: String::new() });
+        let problems = texts.map(|text| ProblemRow {
+            severity: "warning",
+            text: text.into(),
+            advice: String::new(),
+            caused_by: String::new(),
+        });
         let shown: Vec<String> = summarize(&problems).into_iter().map(|entry| entry.text).collect();
         let summary = "3 partitions of '__groups', 'orders' have 2 of 3 replicas in sync; behind: [3]";
         assert_eq!(shown, [texts[0], summary, texts[3]]);

@@ -123,27 +123,53 @@ row! {
         pub(super) severity: &'static str = if problem.severity == Severity::Warning { "warning" } else { "critical" },
         pub(super) text: String = problem.text,
         pub(super) advice: String = problem.advice,
+        #[serde(skip_serializing_if = "String::is_empty")]
+        pub(super) caused_by: String = problem.caused_by,
     }
 }
 
 impl Health {
     pub(super) fn with_notices(self, notices: Vec<Notice>) -> Self {
-        let row = |Notice { text, advice, .. }| ProblemRow { severity: "notice", text, advice };
+        let row =
+            |Notice { text, advice, .. }| ProblemRow { severity: "notice", text, advice, caused_by: String::new() };
         Self { notices: notices.into_iter().map(row).collect(), ..self }
     }
+}
+
+/// Returns the text and the advice of a problem, and those among all problems that follow from it.
+fn lines_of(problem: &ProblemRow, all: &[ProblemRow]) -> Vec<String> {
+    let mut lines = vec![problem.text.clone()];
+    if !problem.advice.is_empty() {
+        lines.push(problem.advice.clone());
+    }
+    let effects: Vec<_> = all.iter().filter(|other| other.caused_by == problem.text).collect();
+    if !effects.is_empty() {
+        lines.push("as a result:".to_owned());
+    }
+    for effect in effects {
+        lines.push(format!("- {}", effect.text));
+        // The remedy for the cause may not be enough, as when a majority is lost for good.
+        let advice = format!("  {}", effect.advice);
+        if effect.severity == "critical" && !lines.contains(&advice) {
+            lines.push(advice);
+        }
+    }
+    lines
 }
 
 impl Report for Health {
     fn table(&self, page: Page) -> String {
         let mut text = if self.healthy { format!("{}\n", page.paint(Tone::Good, "healthy")) } else { String::new() };
-        for problem in lagging::summarize(&self.problems).iter().chain(&self.notices) {
+        let problems = lagging::summarize(&self.problems);
+        let has_cause = |problem: &ProblemRow| problems.iter().any(|other| other.text == problem.caused_by);
+        for problem in problems.iter().filter(|problem| !has_cause(problem)).chain(&self.notices) {
+            let lines = lines_of(problem, &problems);
+            let indented: String = lines.iter().map(|line| format!("          {}\n", printable(line))).collect();
+            let wrapped = page.wrap(&indented);
+            // The severity is in the space before the first line.
+            let rest = wrapped.get(10..).unwrap_or_default();
             let tone = if problem.severity == "critical" { Tone::Bad } else { Tone::Warning };
             let gap = " ".repeat(10_usize.saturating_sub(problem.severity.len()));
-            let advice = if problem.advice.is_empty() { "" } else { "\n          " };
-            let lines =
-                page.wrap(&format!("          {}{advice}{}\n", printable(&problem.text), printable(&problem.advice)));
-            // The severity is in the space before the first line.
-            let rest = lines.get(10..).unwrap_or_default();
             text.push_str(&format!("{}{gap}{rest}", page.paint(tone, problem.severity)));
         }
         text
@@ -156,9 +182,30 @@ mod tests {
 
     #[test]
     fn what_is_wrong_comes_with_what_to_do() {
-        let problem = ProblemRow { severity: "critical", text: "node 2 is silent".into(), advice: "start it".into() };
-        let health = Health { healthy: false, problems: vec![problem], notices: Vec::new() };
-        assert_eq!(health.table(Page::PLAIN), "critical  node 2 is silent\n          start it\n");
+        let problem = |(severity, text, advice, caused_by): (_, &str, &str, &str)| ProblemRow {
+            severity,
+            text: text.into(),
+            advice: advice.into(),
+            caused_by: caused_by.into(),
+        };
+        let problems = [
+            ("critical", "node 2 is silent", "start it", ""),
+            ("critical", "p has no leader", "recover it", "node 2 is silent"),
+            ("warning", "a disk is low", "free it", ""),
+            ("warning", "q is at risk", "wait", "node 2 is silent"),
+        ];
+        let health = Health { healthy: false, problems: problems.map(problem).into(), notices: Vec::new() };
+        let lines = [
+            "critical  node 2 is silent",
+            "          start it",
+            "          as a result:",
+            "          - p has no leader",
+            "            recover it",
+            "          - q is at risk",
+            "warning   a disk is low",
+            "          free it\n",
+        ];
+        assert_eq!(health.table(Page::PLAIN), lines.join("\n"));
         assert_eq!(Health::new(Vec::new()).table(Page::PLAIN), "healthy\n");
         let json = serde_json::to_string(&Health::new(Vec::new())).unwrap();
         assert_eq!(json, r#"{"healthy":true,"problems":[]}"#);

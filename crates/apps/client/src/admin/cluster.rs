@@ -106,6 +106,8 @@ pub struct Problem {
     pub text: String,
     /// The recommended action.
     pub advice: String,
+    /// The text of the problem from which this one follows, such as a node that is down; empty if there is none.
+    pub caused_by: String,
 }
 
 /// The severity of a problem.
@@ -341,7 +343,7 @@ wire_structs! {
     }
     ClusterHealthResponse => ClusterHealth { problems, notices }
     Notice => Notice { text, advice }
-    Problem => Problem { severity, text, advice }
+    Problem => Problem { severity, text, advice, caused_by }
     PlannedMove => PlannedMove { topic, partition, from, to, bytes, reason }
     BalanceResponse => BalancePlan { moves, is_running, moves_left, bytes_left }
     NodeUsageResponse => NodeUsage {

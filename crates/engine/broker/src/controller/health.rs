@@ -5,6 +5,7 @@
 //! Never: takes a missing answer for good news. A node that did not answer is a problem, and what only that node knows
 //! is reported as unknown.
 
+mod causes;
 mod links;
 mod moves;
 mod racks;
@@ -69,6 +70,8 @@ pub struct Problem {
     pub text: String,
     /// The recommended action.
     pub advice: &'static str,
+    /// The text of the problem from which this one follows.
+    pub caused_by: Option<String>,
 }
 
 /// The filesystem that holds the data of a node.
@@ -146,7 +149,10 @@ struct Checks<'a> {
     /// The nodes on which a replica has stopped, by the same key.
     stopped: BTreeMap<&'a [u8], Vec<NodeId>>,
     problems: Vec<Problem>,
-    unlisted: BTreeMap<(Severity, &'static str), (usize, &'static str)>,
+    /// The text of the problem of each node that is down or full.
+    causes: BTreeMap<NodeId, String>,
+    /// The number and the advice of the problems that are only counted, by their severity, kind and cause.
+    unlisted: BTreeMap<(Severity, &'static str, Option<String>), (usize, &'static str)>,
 }
 
 impl<'a> Checks<'a> {
@@ -161,24 +167,16 @@ impl<'a> Checks<'a> {
                 replicas.entry(&replica.key).or_default().push((*node, replica));
             }
         }
-        Self { image, reports, listener, replicas, stopped, problems: Vec::new(), unlisted: BTreeMap::new() }
-    }
-
-    fn note(&mut self, severity: Severity, kind: &'static str, text: String, advice: &'static str) {
-        if self.problems.iter().filter(|problem| problem.kind == kind).count() < LISTED_MAX {
-            self.problems.push(Problem { severity, kind, text, advice });
-        } else {
-            self.unlisted.entry((severity, kind)).or_insert((0, advice)).0 += 1;
+        Self {
+            image,
+            reports,
+            listener,
+            replicas,
+            stopped,
+            problems: Vec::new(),
+            causes: BTreeMap::new(),
+            unlisted: BTreeMap::new(),
         }
-    }
-
-    fn finish(mut self) -> Vec<Problem> {
-        for ((severity, kind), (count, advice)) in self.unlisted {
-            let text = format!("and {count} more of type {kind}");
-            self.problems.push(Problem { severity, kind, text, advice });
-        }
-        self.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        self.problems
     }
 
     fn answers(&self, node: NodeId) -> bool {
@@ -206,15 +204,15 @@ impl<'a> Checks<'a> {
                           where another node has room, and a majority of their partition is up";
             let left = self.image.replica_count(node);
             let text = format!("node {node} ({address}) is fenced and counts as lost; it still has {left} replicas");
-            self.note(if left > 0 { Critical } else { Warning }, "node-lost", text, advice);
+            self.note_cause(node, if left > 0 { Critical } else { Warning }, "node-lost", text, advice);
         } else if member.is_fenced {
             let advice = "restart it; if its data is lost, add a new node and run `highwater cluster replace`";
             let text = format!("node {node} ({address}) does not answer the controller and is fenced");
-            self.note(Critical, "node-fenced", text, advice);
+            self.note_cause(node, Critical, "node-fenced", text, advice);
         } else if !self.answers(node) {
             let advice = "check that it is running, and that the network between the nodes works";
             let text = format!("node {node} ({address}) does not answer this node");
-            self.note(Critical, "node-silent", text, advice);
+            self.note_cause(node, Critical, "node-silent", text, advice);
         }
         self.links(node);
         self.reported(node);
@@ -274,7 +272,7 @@ impl<'a> Checks<'a> {
         let is_low = disk.free_bytes < disk.floor_bytes.saturating_add(disk.total_bytes / 100 * DISK_LOW_PERCENT);
         if disk.is_full {
             let text = format!("the disk of node {node} is full ({free} of {total} free): it refuses records");
-            self.note(Critical, "disk-full", text, advice);
+            self.note_cause(node, Critical, "disk-full", text, advice);
         } else if disk.total_bytes > 0 && is_low {
             let text = format!("the disk of node {node} is nearly full: {free} of {total} free");
             self.note(Warning, "disk-low", text, advice);
@@ -286,15 +284,20 @@ impl<'a> Checks<'a> {
             let text = "the cluster's metadata has no leader: topics and nodes cannot be changed".to_owned();
             let advice =
                 "bring back a majority of the metadata voters; if they are lost, see `highwater recover cluster`";
-            return self.note(Critical, "controller-missing", text, advice);
+            let silent: Vec<NodeId> = self.image.members().map(Member::node).filter(|it| !self.answers(*it)).collect();
+            let caused_by = self.cause_among(&silent);
+            return self.add(Problem { severity: Critical, kind: "controller-missing", text, advice, caused_by });
         };
         let voters: BTreeSet<NodeId> = leader.voters.iter().copied().map(NodeId::new).collect();
         let staying = self.image.members().filter(|member| member.state != NodeState::Decommissioning);
         let (all, members) = (voters.len(), staying.count());
-        let up = voters.into_iter().filter(|node| !self.is_fenced(*node) && self.answers(*node)).count();
+        let down: Vec<&NodeId> = voters.iter().filter(|node| self.is_fenced(**node) || !self.answers(**node)).collect();
+        let up = all - down.len();
         if all > 1 && up <= all / 2 + 1 && up < all {
             let text = format!("{up} of the {all} metadata voters are up; if one more fails, the quorum is lost");
-            self.note(Warning, "controller-at-risk", text, "bring the others back, or replace them");
+            let advice = "bring the others back, or replace them";
+            let caused_by = self.cause_among(down);
+            self.add(Problem { severity: Warning, kind: "controller-at-risk", text, advice, caused_by });
         }
         if all < 3 && members >= 3 {
             let advice = "wait: the controller raises the number of voters to three when enough nodes are up";
@@ -320,9 +323,12 @@ impl<'a> Checks<'a> {
         if !behind.is_empty() {
             let count = all - behind.len();
             let severity = if count <= all / 2 { Critical } else { Warning };
+            // A replica that is behind on a healthy node has a reason of its own.
+            let is_explained = behind.iter().all(|node| self.causes.contains_key(node));
+            let caused_by = if is_explained { self.cause_among(behind.iter().copied()) } else { None };
             let text = format!("{name} has {count} of {all} replicas in sync; behind: [{}]", node_list(behind));
             let advice = "bring back the nodes that are behind, or wait while they catch up";
-            self.note(severity, "replicas-behind", text, advice);
+            self.add(Problem { severity, kind: "replicas-behind", text, advice, caused_by });
         }
         Some(leader)
     }
@@ -334,7 +340,9 @@ impl<'a> Checks<'a> {
         let full: Vec<&NodeId> = replicas.iter().filter(|node| disk(node).is_some_and(|disk| disk.is_full)).collect();
         let rebuilt = self.replicas(key).iter().filter(|(_, replica)| replica.is_recovering).count();
         let stopped = self.stopped_on(key);
-        let (cause, advice) = if has_stopped_for_good(assignment, stopped.len()) {
+        let has_stopped = has_stopped_for_good(assignment, stopped.len());
+        let caused_by = if has_stopped { None } else { self.cause_among(replicas) };
+        let (cause, advice) = if has_stopped {
             (
                 format!(": it has stopped on its nodes [{}]", node_list(stopped)),
                 self.advice_for_stopped(&key.to_bytes()),
@@ -358,17 +366,19 @@ impl<'a> Checks<'a> {
         } else {
             (String::new(), "wait a few seconds; if it still has none, check the logs of its nodes")
         };
-        self.note(Critical, "leader-missing", format!("{name} has no leader{cause}"), advice);
+        let text = format!("{name} has no leader{cause}");
+        self.add(Problem { severity: Critical, kind: "leader-missing", text, advice, caused_by });
     }
 
     /// Checks the move of a partition that has a leader. `age` is the time that the move has been at the same step.
     fn moving(&mut self, name: &str, assignment: &Assignment, leader: &ReplicaDescription, age: Option<Duration>) {
         let dead: Vec<&NodeId> = assignment.target_replicas().iter().filter(|node| self.is_fenced(**node)).collect();
         if !dead.is_empty() {
+            let caused_by = self.cause_among(dead.iter().copied());
             let text =
                 format!("{name} is moving ({assignment}), and cannot continue: [{}] do not answer", node_list(dead));
             let advice = "bring them back, or cancel the move with `highwater cluster move --cancel`";
-            return self.note(Warning, "move-stuck", text, advice);
+            return self.add(Problem { severity: Warning, kind: "move-stuck", text, advice, caused_by });
         }
         let age = age.filter(|age| *age >= MOVE_AGE_MAX);
         match age.and_then(|age| Some((stall_reason(assignment, leader)?, age.as_secs()))) {

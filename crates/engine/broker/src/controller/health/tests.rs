@@ -106,6 +106,13 @@ fn a_node_that_is_down_is_named_with_what_it_costs() {
     assert_eq!(kinds, [(Critical, "node-fenced"), (Warning, "controller-at-risk"), (Warning, "replicas-behind"),]);
     assert_eq!(found[0].text, "node 3 (10.0.0.3:7400) does not answer the controller and is fenced");
     assert_eq!(found[2].text, "partition 0 of topic 'orders' has 2 of 3 replicas in sync; behind: [3]");
+    let causes: Vec<_> = found.iter().map(|problem| problem.caused_by.as_ref()).collect();
+    assert_eq!(causes, [None, Some(&found[0].text), Some(&found[0].text)]);
+
+    reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[1].peers[0].lag = None;
+    let found = problems(&image, &reports, &MoveAges::new(), None);
+    let behind = found.iter().find(|problem| problem.kind == "replicas-behind").unwrap();
+    assert_eq!(behind.caused_by, None, "node 2 is up, so its lag is another problem");
 }
 
 #[test]
@@ -115,6 +122,8 @@ fn groups_without_a_leader_are_named() {
     let found = kinds(&image, &reports);
     let critical = |kind| (Critical, kind);
     assert_eq!(found, [critical("node-silent"), critical("controller-missing"), critical("leader-missing")]);
+    let found = problems(&image, &reports, &MoveAges::new(), None);
+    assert!(found[1..].iter().all(|problem| problem.caused_by.as_ref() == Some(&found[0].text)), "{found:?}");
     reports.remove(&node(2));
     let texts: Vec<String> =
         problems(&image, &reports, &MoveAges::new(), None).into_iter().map(|problem| problem.text).collect();
