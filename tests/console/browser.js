@@ -97,7 +97,7 @@ class Person {
     const folded = await this.page.evaluateHandle(() => [...document.querySelectorAll("details:not([open])")]);
     await folded.evaluate((all) => all.forEach((details) => (details.open = true)));
     await this.page.evaluate(axe.source);
-    for (const [colorScheme, width] of Object.entries({ dark: 390, light: 1280 })) {
+    for (const [colorScheme, width] of Object.entries({ dark: 390, light: 1366 })) {
       await this.page.emulateMedia({ colorScheme });
       await this.page.setViewportSize({ width, height: 800 });
       const found = await this.page.evaluate(async () => {

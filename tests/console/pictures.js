@@ -1,5 +1,7 @@
 // Plays a small shop on a new cluster for ten minutes, and takes the pictures of the docs: pictures.js HTTP FOLDER.
+// The command `highwater` has to reach the same cluster.
 "use strict";
+const { execSync } = require("node:child_process");
 const { setTimeout: pause } = require("node:timers/promises");
 const { Person, launch } = require("./browser");
 
@@ -37,15 +39,18 @@ async function play(second) {
 
 (async () => {
   for (const name of ["orders", "payments", "signups"]) await api("topics", { name, partitions: 3 });
+  execSync("highwater exchange bind amq.topic --topic orders --key 'order.placed'");
+  execSync("highwater schedule set orders subscriptions renew --cron '0 6 1 * *'");
   for (let second = 0; second < 600; second++) await Promise.all([play(second), pause(1000)]);
   const browser = await launch();
   for (const [name, path, colorScheme, height, unfolded] of [
-    ["overview", "", "light", 860],
+    ["overview", "", "light", 768],
+    ["topic", "/topic?topic=orders", "light", 880],
     ["queue", "/queue?topic=orders&group=invoice", "light", 910],
     ["messages", "/messages?topic=orders", "dark", 800, "total"],
     ["dead-letters", "/dead-letters?topic=orders&group=invoice", "light", 1000, "attempts"],
   ]) {
-    const { page } = await Person.at(browser, address, { colorScheme, viewport: { width: 1280, height } });
+    const { page } = await Person.at(browser, address, { colorScheme, viewport: { width: 1366, height } });
     await page.goto(`/console${path}`);
     if (unfolded) await page.locator("summary", { hasText: unfolded }).first().click();
     await page.screenshot({ path: `${folder}/${name}.png` });

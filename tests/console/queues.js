@@ -122,13 +122,12 @@ module.exports = ({ address, amqpAddress, markup, shell }) => {
     },
 
     async "find a message by its id"(person) {
-      await person.follow("Find");
-      await person.send("Find the message", { id: "no-such-id" });
+      await person.send("Go", { text: "no-such-id" });
       await person.sees("Found 0 in", "The search is complete");
-      await person.send("Find the message", { id: thumbnails.snsId });
+      await person.send("Go", { text: thumbnails.snsId });
       await person.sees("Found 1 in", "published", "thumbnails waits for a worker");
       for (const [number, queue] of all.entries()) {
-        await person.send("Find the message", { id: await queue.send(`wanted-${number}`) });
+        await person.send("Go", { text: await queue.send(`wanted-${number}`) });
         await person.sees("Found 1 in", `wanted-${number}`, `${queue.name} waits for a worker`);
       }
       await person.checkAccessibility();
@@ -137,8 +136,10 @@ module.exports = ({ address, amqpAddress, markup, shell }) => {
 
     async "see what is stuck, and close its connection"(person) {
       await person.follow("Overview");
-      await person.reloadsUntil(/(Stuck .*127\.0\.0\.1:\d+.* holds 1 message and has settled none for.*){3}/);
-      await person.sees(`Stuck ${emails.name}: `, "Stuck thumbnails: ", "Stuck invoices on sales: hung-clerk at 127.0.0.1:");
+      await person.reloadsUntil(/Stuck .* 2 more of this kind/);
+      await person.unfold("2 more of this kind");
+      assert.match(await person.text(), /Stuck (.*127\.0\.0\.1:\d+.* holds 1 message and has settled none for.*){3}/);
+      await person.sees(`${emails.name}: `, "thumbnails: ", "invoices on sales: hung-clerk at 127.0.0.1:");
       await person.follow(emails.name);
       await person.sees("A consumer needs attention", HUNG);
       await person.follow("Connections");

@@ -56,11 +56,23 @@ const tasks = {
     await person.sees(`${GROUP} on orders has 3 dead letters`, "Published per second");
     await person.checkAccessibility();
     await person.follow("Nodes");
-    await person.sees("does not answer");
+    await until("the node is the only problem", async () => {
+      await person.page.reload();
+      return (await person.page.locator(".entries > li").count()) === 1;
+    });
+    await person.unfold("Its consequences");
+    await person.sees("Critical Node 1", "does not answer", "of topic 'orders' has 2 of 3 replicas in sync");
+    assert.match(shell("highwater cluster health || true"), /^critical +node 1 [^]*as a result/);
     await person.checkAccessibility();
     await person.send("Drain…");
     await person.send("Drain node 1");
     await person.sees("drained", "highwater cluster drain 1");
+    await person.follow("Moves and repairs");
+    await person.sees("Node 1 has", "and does not answer", "No partition is moving");
+    await person.checkAccessibility();
+    await person.send("Turn it off");
+    await person.sees("The autopilot is off", "highwater cluster autopilot off");
+    await person.send("Turn it on");
     await person.act("Move a partition…", { topic: "orders", to: "3, 2, 1" });
     await person.sees("highwater cluster move orders --partition 0 --to '3,2,1'");
   },
@@ -109,6 +121,8 @@ const tasks = {
     await person.sees("Created yearly", markup("value"), "-01-01T02:30:00+01:00", "No runs yet");
     shell(await person.command());
     await person.checkAccessibility();
+    await person.act("Change the schedule", { cron: "45 2 1 1 *" });
+    await person.sees("Replaced yearly", `Value: ${markup("value")}`, "-01-01T02:45:00+01:00");
     await person.send("Pause");
     await person.sees("The schedule is paused");
     await person.follow("Schedules");
@@ -215,7 +229,8 @@ const tasks = {
   async "drop a dead letter on a phone without JavaScript"(_, browser) {
     const person = await Person.at(browser, otherAddress, { javaScriptEnabled: false, viewport: { width: 390, height: 800 } });
     await person.page.goto("/");
-    await person.follow("1 dead letter", GROUP);
+    await person.page.getByRole("button", { name: "Menu" }).press("Enter");
+    await person.follow("Queues", "1 dead letter", GROUP);
     await person.sees(" UTC");
     await person.send("Drop selected…", { selected: true });
     await person.send("Drop 1 message");
@@ -345,6 +360,8 @@ const tasks = {
   },
 
   ...require("./queues")({ address: otherAddress, amqpAddress: process.env.HIGHWATER_AMQP, markup, shell }),
+  ...require("./routes")({ address: otherAddress, markup, shell }),
+  ...require("./searches")({ address: otherAddress, shell }),
 
   async "manage users, tokens and permissions"(person) {
     await person.follow("Users");
@@ -377,6 +394,10 @@ const tasks = {
     await person.send("Log in", { user: "<script>", password: "paper" });
     await person.follow("Topics");
     assert.deepEqual(await person.page.locator("td:first-child").allInnerTexts(), ["orders"]);
+    await person.send("Go", { text: "s" });
+    assert.deepEqual(await person.page.locator("td:first-child").allInnerTexts(), ["orders"]);
+    await person.follow("orders");
+    await person.sees("No queue or consumer group reads it");
     await person.page.goto(`/console/topic?topic=${encodeURIComponent(markup("topic"))}`);
     await person.sees("Permission denied", markup("topic"));
   },

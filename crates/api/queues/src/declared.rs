@@ -46,7 +46,7 @@ impl Declared {
         Some(Self::Amqp(Arc::clone(queue)))
     }
 
-    pub(crate) fn group(&self) -> &str {
+    pub fn group(&self) -> &str {
         match self {
             Self::Amqp(queue) => queue.group(),
             Self::Sqs(queue) => queue.group(),

@@ -10,7 +10,7 @@ use highwater_metadata::Access;
 use highwater_notation::text::count;
 use highwater_proto::internal::v1::{LedGroup, LedQueue};
 use highwater_proto::v1;
-use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
+use highwater_types::{Operation, PartitionId, Timestamp, TopicName, TopicPartition};
 
 use crate::{AMQP_KIND, Conditions, QueueService, listing, stuck_text};
 
@@ -48,6 +48,8 @@ pub struct Summary {
 /// The counts of a topic, over the partitions that have a leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TopicSummary {
+    /// Tells it from an earlier topic with its name.
+    pub created_at: Timestamp,
     /// The number of partitions.
     pub partitions: u32,
     /// The number of partitions for which no leader has reported.
@@ -340,7 +342,9 @@ impl QueueService {
                 summary.streams.insert(topic.name.clone(), key.to_owned());
             }
             let counts = summary.topics.entry(topic.name.clone()).or_default();
-            (counts.partitions, counts.replicas) = (topic.partition_count(), topic.replicas);
+            counts.created_at = topic.created_at;
+            counts.partitions = topic.partition_count();
+            counts.replicas = topic.replicas;
             for (partition, _) in topic.numbered_partitions() {
                 let Some(led) = partitions.get(&TopicPartition { topic: topic.id, partition }) else {
                     counts.leaderless += 1;

@@ -4,10 +4,12 @@ mod audit_topic;
 mod balance;
 mod cluster;
 mod describe;
+pub(crate) mod moves;
 mod open_transactions;
 mod queue_health;
 mod queue_setup;
 mod test_clock;
+pub(crate) mod topic_flow;
 
 use highwater_api_core::error::Result;
 use highwater_api_log::topics::{TopicSetting, partitions_of};

@@ -86,6 +86,9 @@ pub mod streams {
 
 pub mod summary {
     pub use highwater_api_queues::summary::{GroupSummary, QueueSummary, Summary, TopicSummary};
+
+    pub use crate::admin::moves::{MoveReason, Moves, PartitionMove, Repair};
+    pub use crate::admin::topic_flow::{QueueKey, TopicFlow};
 }
 
 pub mod topics {

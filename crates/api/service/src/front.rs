@@ -75,6 +75,10 @@ pub enum Task {
     Describe { queue: String },
     /// Creates a queue. `dead_letters` is the target, and the number of receives after which a message goes there.
     Create { queue: String, attributes: Vec<(String, String)>, dead_letters: Option<(String, u32)> },
+    /// Creates a topic of SNS.
+    CreateTopic { topic: String },
+    /// Deletes a topic of SNS with its subscriptions.
+    DeleteTopic { topic: String },
     /// Publishes a message to a topic, and returns its id.
     Publish { topic: String, body: String, attributes: Vec<(String, String)>, group: Option<String> },
 }

@@ -11,7 +11,7 @@ use super::page::{Page, View, Visit};
 use super::pages;
 use super::widgets::{command_line, counted};
 
-/// An entry of the navigation.
+/// A part of the console. All but the search have an entry in the navigation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Section {
     Overview,
@@ -23,63 +23,113 @@ pub(super) enum Section {
     Schedules,
     Webhooks,
     Amqp,
+    Sns,
+    Policies,
     Clients,
     Mirrors,
     Nodes,
+    Moves,
     Users,
     Tokens,
     Rules,
     Audit,
 }
 
-const NAVIGATION: &[(Section, &str, &str)] = &[
-    (Section::Overview, "Overview", pages::Overview::PATH),
-    (Section::Topics, "Topics", pages::Topics::PATH),
-    (Section::Groups, "Groups", pages::Groups::PATH),
-    (Section::Queues, "Queues", pages::Queues::PATH),
-    (Section::Dead, "Dead letters", pages::DeadQueues::PATH),
-    (Section::Find, "Find", pages::Find::PATH),
-    (Section::Schedules, "Schedules", pages::Schedules::PATH),
-    (Section::Webhooks, "Webhooks", pages::Webhooks::PATH),
-    (Section::Amqp, "AMQP", pages::NamedQueues::PATH),
-    (Section::Clients, "Connections", pages::Clients::PATH),
-    (Section::Mirrors, "Mirrors", pages::Mirrors::PATH),
-    (Section::Nodes, "Nodes", pages::Nodes::PATH),
-    (Section::Users, "Users", pages::Users::PATH),
-    (Section::Tokens, "Tokens", pages::Tokens::PATH),
-    (Section::Rules, "Permissions", pages::Rules::PATH),
-    (Section::Audit, "Audit", pages::Audit::PATH),
+/// A section, with the text and the address of its link.
+type Link = (Section, &'static str, &'static str);
+
+/// The links, under the tasks that they serve.
+const NAVIGATION: &[(&str, &[Link])] = &[
+    ("", &[(Section::Overview, "Overview", pages::Overview::PATH)]),
+    (
+        "Read messages",
+        &[(Section::Topics, "Topics", pages::Topics::PATH), (Section::Groups, "Groups", pages::Groups::PATH)],
+    ),
+    (
+        "Run jobs",
+        &[
+            (Section::Queues, "Queues", pages::Queues::PATH),
+            (Section::Dead, "Dead letters", pages::DeadQueues::PATH),
+            (Section::Schedules, "Schedules", pages::Schedules::PATH),
+            (Section::Webhooks, "Webhooks", pages::Webhooks::PATH),
+        ],
+    ),
+    (
+        "Route messages",
+        &[
+            (Section::Amqp, "AMQP", pages::NamedQueues::PATH),
+            (Section::Policies, "Policies", pages::Policies::PATH),
+            (Section::Sns, "SNS topics", pages::SnsTopics::PATH),
+        ],
+    ),
+    (
+        "Run the cluster",
+        &[
+            (Section::Nodes, "Nodes", pages::Nodes::PATH),
+            (Section::Moves, "Moves and repairs", pages::Moves::PATH),
+            (Section::Clients, "Connections", pages::Clients::PATH),
+            (Section::Mirrors, "Mirrors", pages::Mirrors::PATH),
+        ],
+    ),
+    (
+        "Control access",
+        &[
+            (Section::Users, "Users", pages::Users::PATH),
+            (Section::Tokens, "Tokens", pages::Tokens::PATH),
+            (Section::Rules, "Permissions", pages::Rules::PATH),
+            (Section::Audit, "Audit", pages::Audit::PATH),
+        ],
+    ),
 ];
 
 impl Section {
     pub(super) fn path(self) -> &'static str {
-        NAVIGATION.iter().find(|(section, ..)| *section == self).map_or("/", |(.., path)| path)
+        let mut links = NAVIGATION.iter().flat_map(|(_, links)| *links);
+        links.find(|(section, ..)| *section == self).map_or("/", |(.., path)| path)
     }
 }
 
 /// Returns a page for a visitor who was let in.
 pub(super) fn whole(visit: &Visit, current: Section, view: &View) -> Html<String> {
+    let searched = if current == Section::Find { pages::Find::searched(visit) } else { String::new() };
     let header = html! {
+        // On a narrow screen, the navigation is a popover, which needs no script.
+        button #menu popovertarget="sections" { "Menu" }
+        form #search role="search" aria-label="The whole cluster" action=(pages::Find::PATH) {
+            input type="search" name="text" value=(searched) required autocapitalize="none"
+                aria-label="Topic, queue, group or message ID" placeholder="Topic, queue, group or message ID";
+            button { "Go" }
+        }
         #vitals data-live { (vitals(&visit.summary)) }
         label #live hidden { input type="checkbox" checked; span { "Live" } }
         @if let Some(user) = visit.client.user() {
             form method="post" action=(LOGOUT_PATH) { (visit.token) button { "Log out " (user) } }
         }
-        nav aria-label="Sections" {
-            @for (section, name, path) in NAVIGATION {
-                a href=(path) aria-current=[(*section == current).then_some("page")] { (name) }
+    };
+    document(view, &header, &navigation(current), visit.notice.as_ref())
+}
+
+fn navigation(current: Section) -> Markup {
+    html! {
+        nav #sections aria-label="Sections" popover {
+            @for (task, links) in NAVIGATION {
+                div role="group" aria-label=[(!task.is_empty()).then_some(task)] {
+                    @if !task.is_empty() { span aria-hidden="true" { (task) } }
+                    @for (section, name, path) in *links {
+                        a href=(path) aria-current=[(*section == current).then_some("page")] { (name) }
+                    }
+                }
             }
         }
-    };
-    document(view, &header, visit.notice.as_ref())
+    }
 }
 
 /// Returns a page that shows nothing of the cluster.
 pub(super) fn bare(view: &View) -> Html<String> {
-    document(view, &html! {}, None)
+    document(view, &html! {}, &html! {}, None)
 }
 
-fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<String> {
+fn document(view: &View, header: &Markup, navigation: &Markup, notice: Option<&Notice>) -> Html<String> {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -97,6 +147,7 @@ fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<Strin
                     a.brand href=(pages::Overview::PATH) { img src="/favicon.ico" alt=""; "Highwater" }
                     (header)
                 }
+                (navigation)
                 main #content {
                     p #stale.notice.bad role="alert" hidden { "This page cannot be refreshed. Its content may be out of date." }
                     h1 { (view.title) }

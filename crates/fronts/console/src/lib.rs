@@ -24,6 +24,8 @@ mod login;
 mod needle;
 mod page;
 mod pages;
+mod problems;
+mod progress;
 mod queue_settings;
 mod records;
 mod routes;

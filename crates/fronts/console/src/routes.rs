@@ -27,6 +27,24 @@ pub(crate) fn all() -> Router {
         (export::PATH, get(export::download)),
         (export::DEAD_PATH, get(export::download_dead)),
         (export::VALUE_PATH, get(export::download_value)),
+    ];
+    let assets = ASSETS.map(|(path, kind, content)| {
+        (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))
+    });
+    let unknown = async |uri: Uri| {
+        refusal(Problem::new(StatusCode::NOT_FOUND, "unknown-page", "the console has no such page"), &uri)
+    };
+    routes
+        .into_iter()
+        .chain(all_pages())
+        .chain(all_actions())
+        .chain(assets)
+        .fold(Router::new(), |router, (path, route)| router.route(path, route))
+        .fallback(unknown)
+}
+
+fn all_pages() -> Vec<(&'static str, MethodRouter)> {
+    vec![
         page::<pages::Overview>(),
         page::<pages::Topics>(),
         page::<pages::Topic>(),
@@ -51,25 +69,18 @@ pub(crate) fn all() -> Router {
         page::<pages::NamedQueues>(),
         page::<pages::Connections>(),
         page::<pages::Consumers>(),
+        page::<pages::Policies>(),
+        page::<pages::Policy>(),
+        page::<pages::SnsTopics>(),
+        page::<pages::SnsTopic>(),
         page::<pages::Clients>(),
         page::<pages::Nodes>(),
+        page::<pages::Moves>(),
         page::<pages::Users>(),
         page::<pages::Tokens>(),
         page::<pages::Rules>(),
         page::<pages::Audit>(),
-    ];
-    let assets = ASSETS.map(|(path, kind, content)| {
-        (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))
-    });
-    let unknown = async |uri: Uri| {
-        refusal(Problem::new(StatusCode::NOT_FOUND, "unknown-page", "the console has no such page"), &uri)
-    };
-    routes
-        .into_iter()
-        .chain(all_actions())
-        .chain(assets)
-        .fold(Router::new(), |router, (path, route)| router.route(path, route))
-        .fallback(unknown)
+    ]
 }
 
 fn all_actions() -> Vec<(&'static str, MethodRouter)> {
@@ -94,10 +105,17 @@ fn all_actions() -> Vec<(&'static str, MethodRouter)> {
         action::<actions::CreateSqsQueue>(),
         action::<actions::ChangeBinding>(),
         action::<actions::PublishToExchange>(),
+        action::<actions::SetPolicy>(),
+        action::<actions::DeletePolicy>(),
+        action::<actions::CreateSnsTopic>(),
+        action::<actions::DeleteSnsTopic>(),
         action::<actions::CloseConnection>(),
         action::<actions::Drain>(),
         action::<actions::MovePartition>(),
+        action::<actions::CancelMove>(),
         action::<actions::Balance>(),
+        action::<actions::StopBalance>(),
+        action::<actions::SetAutopilot>(),
         action::<actions::CreateUser>(),
         action::<actions::SetPassword>(),
         action::<actions::SetRoles>(),

@@ -45,6 +45,8 @@ pub(super) struct Search {
 pub(super) struct Found {
     pub(super) messages: Vec<(u32, v1::Record)>,
     pub(super) scanned: u64,
+    /// The offsets that are left, which is more than the messages in a log with holes.
+    pub(super) offsets_left: u64,
     /// Continues the search; empty if it has reached the end.
     pub(super) cursor: String,
     /// True if an open transaction hides the end of a partition.
@@ -139,6 +141,7 @@ impl Search {
             }
             turns.extend(reader.rank().map(|rank| (rank, place)));
         }
+        found.offsets_left = readers.iter().map(Reader::offsets_left).sum();
         found.cursor = format_offsets(readers.iter().filter_map(|reader| Some((reader.partition, reader.cursor()?))));
         Ok(found)
     }
@@ -210,6 +213,10 @@ impl Reader {
             }
         }
         Ok(bytes)
+    }
+
+    fn offsets_left(&self) -> u64 {
+        (self.unread.end - self.unread.start).max(0).unsigned_abs() + self.ahead.len() as u64
     }
 
     /// The reader with the highest rank has the next message.

@@ -81,7 +81,12 @@ fn framed_table(name: &str, headings: &Markup, rows: &Markup) -> Markup {
 
 /// Returns the items of the page that the parameter `name` selects, and the links to its neighbours.
 pub(super) fn paged<'a, T>(visit: &Visit, name: &str, items: &'a [T]) -> (&'a [T], Markup) {
-    let pages = items.len().div_ceil(PAGE_ROWS).max(1);
+    paged_by(PAGE_ROWS, visit, name, items)
+}
+
+/// Does the same with pages of another size.
+pub(super) fn paged_by<'a, T>(size: usize, visit: &Visit, name: &str, items: &'a [T]) -> (&'a [T], Markup) {
+    let pages = items.len().div_ceil(size).max(1);
     let page = visit.parameter(name).parse().unwrap_or(1).clamp(1, pages);
     let link = |page: usize| visit.with(&[(name, &page.to_string())]);
     let links = html! {
@@ -93,7 +98,7 @@ pub(super) fn paged<'a, T>(visit: &Visit, name: &str, items: &'a [T]) -> (&'a [T
             }
         }
     };
-    (items.chunks(PAGE_ROWS).nth(page - 1).unwrap_or_default(), links)
+    (items.chunks(size).nth(page - 1).unwrap_or_default(), links)
 }
 
 /// A column of a [`List`]: its heading, and the number by which it sorts if it has numbers.

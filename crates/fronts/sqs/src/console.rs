@@ -20,6 +20,14 @@ pub(crate) async fn run(sqs: &Sqs, task: Task) -> Result<Vec<(String, String)>> 
             let attributes = attributes.into_iter().chain(policy.map(|policy| ("RedrivePolicy".to_owned(), policy)));
             sqs.create_queue(&queue, &attributes.collect(), &BTreeMap::new()).await.map(|()| Vec::new())
         }
+        Task::CreateTopic { topic } => {
+            let mut attributes = BTreeMap::new();
+            if topic.ends_with(".fifo") {
+                attributes.insert("FifoTopic".to_owned(), "true".to_owned());
+            }
+            sqs.create_topic(&topic, &attributes, &BTreeMap::new()).await.map(|_| Vec::new())
+        }
+        Task::DeleteTopic { topic } => sqs.delete_topic(&sqs.account.arn("sns", &topic)).await.map(|()| Vec::new()),
         Task::Publish { topic, body, attributes, group } => {
             let text = |(name, value): (String, String)| {
                 (name, Attribute { data_type: "String".to_owned(), value: value.into() })

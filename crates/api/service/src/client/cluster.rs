@@ -1,7 +1,10 @@
 //! The operations on the cluster that have no request in `highwater.v1`: its nodes, their settings, elections and moves.
 
+use std::pin::pin;
+
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_api_log::topics::{
     ClusterView, DiskUsage, Election, Elections, GroupSettings, Move, Quorum, Reassignment, ReassignmentError, cluster,
@@ -12,6 +15,7 @@ use highwater_types::Operation::{Alter, AlterConfigs, ClusterAction, Describe, D
 use highwater_types::{NodeId, PartitionId, Timestamp, TopicId, TopicPartition};
 
 use super::Client;
+use crate::summary::Moves;
 use crate::{ApiError, Decoded, Result};
 
 impl Client {
@@ -83,6 +87,14 @@ impl Client {
     pub fn list_reassignments(&self) -> Result<Vec<Reassignment>> {
         self.0.check("list_reassignments", &Access::cluster(Describe))?;
         Ok(reassignments::list(&self.0))
+    }
+
+    /// Returns the same with their progress, also for internal topics, and the replicas that are being repaired.
+    pub fn describe_moves(&self) -> BoxFuture<'_, Result<Moves>> {
+        Box::pin(async move {
+            self.0.check("describe_moves", &Access::cluster(Describe))?;
+            self.0.with_management_place(pin!(self.0.moves().map(Ok))).await
+        })
     }
 
     /// Starts or cancels moves of partitions, and returns one result for each. The audit gets the first failure.

@@ -12,6 +12,7 @@ use highwater_proto::v1;
 use highwater_types::{FeatureLevel, Operation, TopicId};
 
 use super::Client;
+use crate::summary::TopicFlow;
 use crate::{ProduceCall, Publish, Published, Result};
 
 /// A topic that the client may read.
@@ -119,6 +120,14 @@ impl Client {
         Box::pin(async move {
             self.0.check_contact("summary_with_delays")?;
             self.0.with_management_place(pin!(self.0.summary_for_lists(with_groups, true).map(Ok))).await
+        })
+    }
+
+    /// Returns the routes into a topic, and those of its dead letters.
+    pub fn topic_flow<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<TopicFlow>> {
+        Box::pin(async move {
+            self.0.check("topic_flow", &Access::topic(Operation::Describe, topic))?;
+            self.0.with_management_place(pin!(self.0.topic_flow(topic))).await
         })
     }
 }

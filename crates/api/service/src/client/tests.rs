@@ -118,7 +118,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 25] = rows! { id;
+const RECORDS: [Row; 26] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
     check_close_clients() sync;
@@ -157,6 +157,7 @@ const RECORDS: [Row; 25] = rows! { id;
     summary(true);
     summary_of_counts(true);
     summary_with_delays(true);
+    topic_flow(TOPIC);
 };
 
 const GROUPS: [Row; 30] = rows! { id;
@@ -218,7 +219,7 @@ const TOPICS: [Row; 23] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 42] = rows! { id;
+const CLUSTER: [Row; 43] = rows! { id;
     advance_clock(1);
     user_limits() sync;
     close_managed_client(Default::default());
@@ -239,6 +240,7 @@ const CLUSTER: [Row; 42] = rows! { id;
     alter_node_settings(Ok(())) sync;
     elect_preferred_leaders(Ok(Default::default()));
     list_reassignments() sync;
+    describe_moves();
     alter_reassignments(Vec::new());
     find_rules(Ok(Default::default())) sync;
     list_rules(Default::default());

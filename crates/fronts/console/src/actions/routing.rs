@@ -18,7 +18,7 @@ use crate::widgets::counted;
 
 /// Returns the fields of a JSON object as `NAME=VALUE` would give them: a text without its quotes, unless it would then be
 /// taken for other JSON.
-fn fields_of(json: &str) -> Vec<(String, String)> {
+pub(super) fn fields_of(json: &str) -> Vec<(String, String)> {
     let text = |value: Value| match value.as_str().filter(|text| highwater_json::read::<Value>(text).is_err()) {
         Some(text) => text.to_owned(),
         None => value.to_string(),

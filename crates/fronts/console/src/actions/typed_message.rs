@@ -6,16 +6,16 @@ use highwater_web::problem::Result;
 
 use crate::command::Command;
 
-pub(super) struct TypedMessage<'a> {
-    pub(super) key: &'a str,
-    pub(super) value: &'a str,
+pub(crate) struct TypedMessage<'a> {
+    pub(crate) key: &'a str,
+    pub(crate) value: &'a str,
     /// One on each line.
-    pub(super) headers: &'a str,
+    pub(crate) headers: &'a str,
 }
 
 impl TypedMessage<'_> {
     /// Browsers send every line break as two bytes.
-    pub(super) fn value(&self) -> String {
+    pub(crate) fn value(&self) -> String {
         self.value.replace("\r\n", "\n")
     }
 
@@ -24,11 +24,11 @@ impl TypedMessage<'_> {
     }
 
     /// Adds the key and the headers to a command line.
-    pub(super) fn with_options(&self, command: Command) -> Command {
+    pub(crate) fn with_options(&self, command: Command) -> Command {
         self.headers().fold(command.option("key", self.key), |command, header| command.option("header", header))
     }
 
-    pub(super) fn record(&self) -> Result<v1::Record> {
+    pub(crate) fn record(&self) -> Result<v1::Record> {
         let key = (!self.key.is_empty()).then(|| self.key.to_owned().into());
         let headers = self.headers().map(parse_header).collect::<Result<_>>()?;
         Ok(v1::Record { key, value: Some(self.value().into()), headers, ..Default::default() })

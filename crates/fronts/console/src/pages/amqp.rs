@@ -16,7 +16,7 @@ pub(crate) use self::exchanges::{Bindings, Exchange, Exchanges};
 use super::{Queue, Topic};
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
-use crate::widgets::{List, number, or_dash};
+use crate::widgets::{List, address, number, or_dash};
 
 const PAGES: [(&str, &str); 6] = [
     ("Named queues", NamedQueues::PATH),
@@ -30,7 +30,7 @@ const PAGES: [(&str, &str); 6] = [
 /// Returns one of the section's lists, below the links to the others.
 fn in_section(current: &str, list: Markup) -> View {
     let body = html! {
-        nav aria-label="AMQP" {
+        nav.tabs aria-label="AMQP" {
             @for (name, path) in PAGES { a href=(path) aria-current=[(path == current).then_some("page")] { (name) } }
         }
         (list)
@@ -61,6 +61,18 @@ fn home(visit: &Visit, queue: &v1::NamedQueue) -> Markup {
 
 #[derive(Deserialize)]
 pub(crate) struct NamedQueues {}
+
+impl NamedQueues {
+    /// Links to the page of a queue. A queue in memory has none, so its link leads to this list.
+    pub(super) fn link(visit: &Visit, vhost: &str, name: &str) -> Markup {
+        let mut queues = visit.summary.queues.values().map(|queue| &queue.listing);
+        let link = match queues.find(|queue| queue.vhost == vhost && queue.name == name) {
+            Some(queue) => Queue::address(&queue.topic, &queue.group),
+            None => address(Self::PATH, &[("search", name)]),
+        };
+        html! { a href=(link) { (name) } }
+    }
+}
 
 impl Page for NamedQueues {
     const PATH: &'static str = "/console/amqp/queues";

@@ -21,11 +21,10 @@ use crate::dead_search::{DeadSearch, died_at_ms};
 use crate::export;
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
+use crate::progress::{Step, earlier};
 use crate::records::{self, Place};
 use crate::status::attempts;
-use crate::widgets::{
-    List, PAGE_ROWS, address, command_line, counted, empty, hidden, number, or_dash, paged, table, time,
-};
+use crate::widgets::{List, PAGE_ROWS, address, command_line, empty, hidden, number, or_dash, paged, table, time};
 
 /// The most dead letters that a page groups by their reason.
 const LISTED_MAX: u32 = 5_000;
@@ -155,19 +154,21 @@ impl DeadLetters {
     /// Shows the next dead letters that have the wanted text. They are selected, because no filter could stand for them.
     async fn searched(&self, visit: &Visit) -> Result<Markup> {
         let found = self.0.run(false, &visit.client, PAGE_ROWS, TIME_LIMIT).await?;
-        Ok(html! {
-            p role="status" {
-                "Found " (found.messages.len()) " in " (counted(found.scanned, "dead letter")) ". "
-                @if found.cursor.is_empty() { "The search is complete." } @else { "There are more to search." }
-            }
-            @if !found.messages.is_empty() { (self.selectable(visit, &found.messages, true)) }
-            p.row {
-                @if !found.cursor.is_empty() {
-                    a.button.primary href=(visit.with(&[("cursor", &found.cursor)])) { "Continue searching" }
-                }
-                @if !found.messages.is_empty() { (export::dead_links(&self.0)) }
-            }
-        })
+        let all = visit.queue(&self.0.topic, &self.0.group).map_or(0, QueueSummary::dead_letters);
+        let next = [("cursor", found.cursor.as_str())];
+        let step = Step {
+            found: found.messages.len(),
+            scanned: found.scanned,
+            noun: "dead letter",
+            work: found.scanned,
+            work_left: all.saturating_sub(earlier(visit, "work")).saturating_sub(found.scanned),
+            next: if found.cursor.is_empty() { &[] } else { &next },
+            omissions: None,
+        };
+        let results = html! {
+            @if !found.messages.is_empty() { (self.selectable(visit, &found.messages, true)) p.row { (export::dead_links(&self.0)) } }
+        };
+        Ok(step.show(visit, &results, true))
     }
 
     /// Fetches the records of the dead letters on this page only.

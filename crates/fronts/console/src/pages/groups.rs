@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::Topic;
 use crate::action::{folded_form, form};
 use crate::actions::{DeleteGroup, Seek};
-use crate::chart::backlog_chart;
+use crate::chart::{backlog_chart, charts};
 use crate::forecast::Forecast;
 use crate::history::lag_series;
 use crate::layout::Section;
@@ -51,7 +51,7 @@ impl Page for Groups {
         let mut groups: Vec<_> = visit.summary.groups.iter().collect();
         groups.sort_by_key(|(_, counts)| Reverse(counts.lag()));
         let body = list.show(visit, groups, |(name, counts)| {
-            let lag = visit.client.console.history.sum(lag_series(name, counts.lag_records.keys()));
+            let lag = visit.client.console.history.sum(&lag_series(name, counts.lag_records.keys()));
             html! {
                 td { a href=(Group::address(name)) { (name) } }
                 td.number { (number(counts.lag())) }
@@ -88,7 +88,7 @@ impl Page for Group {
         group.offsets.sort_by_key(|offset| Reverse(offset.lag_records));
         let topics: BTreeSet<_> = group.offsets.iter().map(|offset| &offset.topic).collect();
         let lag = group.offsets.iter().map(|offset| offset.lag_records).sum::<Option<u64>>();
-        let points = visit.client.console.history.sum(lag_series(&self.group, topics.iter().copied()));
+        let series = lag_series(&self.group, topics.iter().copied());
         let body = html! {
             @if visit.offers(Operation::Delete, ResourceKind::Group, &self.group) {
                 .row { (form::<DeleteGroup>(visit, &[("group", &self.group)], html! { button { "Delete…" } })) }
@@ -113,7 +113,7 @@ impl Page for Group {
                     ("Members", &group.members.len()),
                     ("State", &state_name(group.state())),
                 ]))
-                @if let Some(lag) = lag { (backlog_chart("Lag", &points, lag)) }
+                @if let Some(lag) = lag { (charts(visit, backlog_chart(visit, "Lag", &series, lag))) }
                 h2 { "Partitions" }
                 (partitions(visit, &group))
                 @if !group.members.is_empty() { h2 { "Members" } (members(visit, &group.members)) }

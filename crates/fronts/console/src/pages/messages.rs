@@ -16,9 +16,10 @@ use crate::command::Command;
 use crate::layout::Section;
 use crate::needle::Needle;
 use crate::page::{Page, View, Visit};
+use crate::progress::Step;
 use crate::records::{self, Place};
 use crate::search::{Found, Search};
-use crate::widgets::{PAGE_ROWS, address, command_line, counted, empty, hidden, sentence, table, time};
+use crate::widgets::{PAGE_ROWS, address, command_line, empty, hidden, sentence, table, time};
 use crate::{export, held_back};
 
 /// The time for which a page searches.
@@ -109,24 +110,29 @@ pub(super) fn results(visit: &Visit, search: &Search, found: &Found, table: Mark
     let command =
         Command::new("consume", &[&search.topic]).option("offset", &from).number("partition", search.partition);
     let command = command.flag("exit-at-end", true).option("output", "json");
-    html! {
-        #messages data-live[is_plain && is_newest && search.cursor.is_empty()] {
-            @if !is_plain {
-                p role="status" {
-                    "Found " (found.messages.len()) " in " (counted(found.scanned, "message")) ". "
-                    @if found.cursor.is_empty() { "The search is complete." } @else { "There are more to search." }
-                }
+    let next = [("cursor", found.cursor.as_str())];
+    let step = Step {
+        found: found.messages.len(),
+        scanned: found.scanned,
+        noun: "message",
+        work: found.scanned,
+        work_left: found.offsets_left,
+        next: if found.cursor.is_empty() { &[] } else { &next },
+        omissions: None,
+    };
+    let shown = html! {
+        @if !found.messages.is_empty() { (table) } @else if is_plain { (empty("There are no messages here.")) }
+        p.row {
+            @if is_plain && !found.cursor.is_empty() {
+                a.button.primary href=(visit.with(&next)) { @if is_newest { "Older" } @else { "Newer" } }
             }
-            @if !found.messages.is_empty() { (table) } @else if is_plain { (empty("There are no messages here.")) }
-            p.row {
-                @if !found.cursor.is_empty() {
-                    a.button.primary href=(visit.with(&[("cursor", &found.cursor)])) {
-                        @if !is_plain { "Continue searching" } @else if is_newest { "Older" } @else { "Newer" }
-                    }
-                }
-                @if !found.messages.is_empty() { (export::links(search)) }
-            }
+            @if !found.messages.is_empty() { (export::links(search)) }
         }
+    };
+    html! {
+        @if is_plain { #messages data-live[is_newest && search.cursor.is_empty()] { (shown) } }
+        @else if found.messages.is_empty() { (step.show(visit, &html! {}, true)) }
+        @else { (step.show(visit, &shown, true)) }
         (command_line(&match Needle::new(&search.search).ok().and_then(|needle| needle.condition) {
             Some(_) => command.option("where", search.search.trim()).line(),
             None => command.filtered_line(&search.search),

@@ -8,11 +8,12 @@ use highwater_web::problem::Result;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use crate::action::{folded_form, form};
-use crate::actions::{Balance, Drain, MovePartition};
+use crate::action::form;
+use crate::actions::Drain;
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
-use crate::widgets::{or_dash, paged, sentence, table};
+use crate::problems::causes;
+use crate::widgets::{or_dash, paged, table};
 
 #[derive(Deserialize)]
 pub(crate) struct Nodes {}
@@ -23,7 +24,7 @@ impl Page for Nodes {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let (cluster, problems) =
-            tokio::join!(visit.client.describe_cluster(v1::DescribeClusterRequest {}), problems(visit));
+            tokio::join!(visit.client.describe_cluster(v1::DescribeClusterRequest {}), causes(visit));
         let (cluster, problems) = (cluster?, problems?);
         let may_change = cluster.nodes.len() > 1 && visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let mut headings = vec!["Node", "State", "#Leads", "#Replicas", "#Free disk", "Address", "Version"];
@@ -54,39 +55,16 @@ impl Page for Nodes {
                 }
                 (table("Nodes", &headings, rows))
             }
-            @if may_change {
-                (folded_form::<MovePartition>(visit, "Move a partition…", &[], html! {
-                    label { "Topic" input name="topic" required autocapitalize="none"; }
-                    label { "Partition" input name="partition" type="number" min="0" value="0" required; }
-                    label { "To nodes, the leader first" input name="to" required placeholder="2,3,1"; }
-                }))
-                (form::<Balance>(visit, &[], html! { button { "Balance the cluster…" } }))
-            }
             p.muted { "Cluster " (cluster.cluster_id) ", feature level " (cluster.feature_level()) }
         };
         Ok(View::new("Nodes", body))
     }
 }
 
-/// Returns the problems of the cluster; `None` if the visitor may not see them.
-pub(super) async fn problems(visit: &Visit) -> Result<Option<Vec<Markup>>> {
-    if !visit.offers(Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME) {
-        return Ok(None);
-    }
-    let health = visit.client.cluster_health(v1::ClusterHealthRequest::default()).await?;
-    let entries = health.problems.iter().map(|problem| {
-        html! {
-            @if problem.severity() == v1::Severity::Critical { span.badge.bad { "Critical" } }
-            @else { span.badge.warn { "Warning" } }
-            span { (sentence(&problem.text)) " " span.muted { (sentence(&problem.advice)) } }
-        }
-    });
-    Ok(Some(entries.collect()))
-}
-
 fn state(node: &v1::Node) -> Markup {
     html! {
         @if node.is_fenced || node.version.is_none() { span.badge.bad { "does not answer" } } @else { span.badge.good { "up" } }
+        @if node.is_lost { " " span.badge.bad { "lost" } }
         @match node.state() {
             v1::NodeState::Draining => { " " span.badge.warn { @if node.leaders() == 0 { "drained" } @else { "draining" } } }
             v1::NodeState::Decommissioning => { " " span.badge.warn { "leaving" } }

@@ -4,22 +4,30 @@ use std::cmp::Reverse;
 
 use highwater_notation::text::size;
 use highwater_proto::v1::QueueRole;
-use highwater_service::queues::is_declared_kind;
 use highwater_service::summary::{GroupSummary, QueueSummary, Summary};
 use highwater_web::problem::Result;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::nodes::problems;
 use super::{DeadLetters, Group, Queue, Topics};
-use crate::chart::{backlog_chart, chart};
+use crate::chart::{backlog_chart, charts, rate_chart};
 use crate::history::{Measure, lag_series};
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
+use crate::problems::{Cause, causes};
 use crate::widgets::{counted, empty, figures, number, or_dash};
 
-/// The most entries of each kind among the things that need somebody.
-const ENTRIES_MAX: usize = 5;
+/// The most problems of the cluster that are shown, and the most entries of each other kind.
+const CAUSES_MAX: usize = 3;
+const ENTRIES_MAX: usize = 10;
+
+/// The queues or groups that need somebody for the same reason, the most urgent first.
+struct Kind {
+    badge: Markup,
+    /// The section that lists all of them.
+    section: Section,
+    entries: Vec<Markup>,
+}
 
 #[derive(Deserialize)]
 pub(crate) struct Overview {}
@@ -34,31 +42,9 @@ impl Page for Overview {
         let Summary { topics, queues, .. } = &visit.summary;
         let in_queues = |count: fn(&QueueSummary) -> u64| number(queues.values().map(count).sum());
         let workers = queues.values().map(|queue| queue.workers().map(u64::from)).sum::<Option<u64>>();
-        let health = problems(visit).await?;
-        let needs = [
-            (Section::Nodes, health.clone().unwrap_or_default()),
-            (Section::Queues, stuck(&visit.summary)),
-            (Section::Queues, unattended(&visit.summary)),
-            (Section::Queues, paused(&visit.summary)),
-            (Section::Dead, dead(&visit.summary)),
-            (Section::Groups, abandoned(&visit.summary)),
-        ];
+        let health = causes(visit).await?;
         let body = html! {
-            (visit.omissions())
-            #overview data-live {
-                @if needs.iter().all(|(_, entries)| entries.is_empty()) {
-                    p.notice.good { @if health.is_some() { "All is well." } @else { "Nothing that you have access to needs attention." } }
-                } @else {
-                    h2 { "Needs attention" }
-                    ul.entries {
-                        @for (section, entries) in &needs {
-                            @for entry in entries.iter().take(ENTRIES_MAX) { li { (entry) } }
-                            @if entries.len() > ENTRIES_MAX {
-                                li { a href=(section.path()) { (entries.len() - ENTRIES_MAX) " more of this kind" } }
-                            }
-                        }
-                    }
-                }
+            #figures data-live {
                 (figures(&[
                     ("Topics", &number(topics.len() as u64)),
                     ("Messages", &number(topics.values().map(|topic| topic.records).sum())),
@@ -67,10 +53,14 @@ impl Page for Overview {
                     ("Delayed", &in_queues(|queue| queue.delayed)),
                     ("Workers", &or_dash(workers.map(number))),
                 ]))
+            }
+            (visit.omissions())
+            #attention data-live { (attention(&visit.summary, health.as_deref())) }
+            #charts data-live {
                 @if topics.is_empty() {
                     (empty(html! { "There are no topics yet. " a href=(Topics::PATH) { "Create the first one" } "." }))
                 } @else {
-                    (charts(visit))
+                    (totals(visit))
                 }
             }
         };
@@ -78,35 +68,82 @@ impl Page for Overview {
     }
 }
 
-fn charts(visit: &Visit) -> Markup {
-    let (Summary { topics, queues, groups, .. }, history) = (&visit.summary, &visit.client.console.history);
-    let acked = history.sum(queues.keys().map(|(topic, group)| (topic.clone(), Measure::Acked(group.clone()))));
-    // No worker is meant to drain a dead-letter queue, so its messages would spoil the forecast.
-    let for_workers = || queues.iter().filter(|(_, queue)| queue.role != QueueRole::DeadLetters);
-    let backlog =
-        history.sum(for_workers().map(|((topic, group), _)| (topic.clone(), Measure::Backlog(group.clone()))));
-    let lag = history.sum(groups.iter().flat_map(|(group, counts)| lag_series(group, counts.lag_records.keys())));
+/// `health` is `None` if the visitor may not see the problems of the cluster.
+fn attention(summary: &Summary, health: Option<&[Cause]>) -> Markup {
+    let kind = |tone: &str, word: &str, section, entries| Kind {
+        badge: html! { span class={ "badge " (tone) } { (word) } },
+        section,
+        entries,
+    };
+    let kinds = [
+        kind("bad", "Stuck", Section::Queues, stuck(summary)),
+        kind("warn", "Backlog", Section::Queues, unattended(summary)),
+        kind("warn", "Paused", Section::Queues, paused(summary)),
+        kind("warn", "Failed", Section::Dead, dead(summary)),
+        kind("", "Behind", Section::Groups, abandoned(summary)),
+    ];
+    let causes = health.unwrap_or_default();
+    if causes.is_empty() && kinds.iter().all(|kind| kind.entries.is_empty()) {
+        return html! {
+            p.notice.good { @if health.is_some() { "All is well." } @else { "Nothing that you have access to needs attention." } }
+        };
+    }
     html! {
-        .charts {
-            (chart("Published per second", &history.sum(topics.keys().map(|topic| (topic.clone(), Measure::Published)))))
-            (chart("Acked in queues per second", &acked))
-            (backlog_chart("Backlog of queues", &backlog, for_workers().map(|(_, queue)| queue.backlog()).sum()))
-            (backlog_chart("Lag of groups", &lag, groups.values().map(GroupSummary::lag).sum()))
+        h2 { "Needs attention" }
+        ul.entries {
+            @for cause in causes.iter().take(CAUSES_MAX) { li { (cause) } }
+            @if causes.len() > CAUSES_MAX {
+                li { a href=(Section::Nodes.path()) { (counted((causes.len() - CAUSES_MAX) as u64, "more problem")) " of the cluster" } }
+            }
+            @for kind in &kinds { (row(kind)) }
         }
     }
 }
 
-/// Returns the name of a queue, with its topic unless the name tells that.
-fn title(queue: &QueueSummary) -> Markup {
-    let listing = &queue.listing;
-    let topic = if listing.stream.is_empty() { &listing.topic } else { &listing.stream };
-    html! { (listing.name) @if !is_declared_kind(&listing.kind) { " on " (topic) } }
+/// Shows the first entry of a kind, and the others folded.
+fn row(Kind { badge, section, entries }: &Kind) -> Markup {
+    let Some((first, others)) = entries.split_first() else { return html! {} };
+    html! {
+        li {
+            (badge)
+            div {
+                (first)
+                @if !others.is_empty() {
+                    details {
+                        summary { (number(others.len() as u64)) " more of this kind" }
+                        ul {
+                            @for entry in others.iter().take(ENTRIES_MAX) { li { (entry) } }
+                            @if others.len() > ENTRIES_MAX { li { a href=(section.path()) { "Show all" } } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn totals(visit: &Visit) -> Markup {
+    let Summary { topics, queues, groups, .. } = &visit.summary;
+    let published: Vec<_> = topics.keys().map(|topic| (topic.clone(), Measure::Published)).collect();
+    let acked: Vec<_> = queues.keys().map(|(topic, group)| (topic.clone(), Measure::Acked(group.clone()))).collect();
+    // No worker is meant to drain a dead-letter queue, so its messages would spoil the forecast.
+    let for_workers = || queues.iter().filter(|(_, queue)| queue.role != QueueRole::DeadLetters);
+    let backlog: Vec<_> =
+        for_workers().map(|((topic, group), _)| (topic.clone(), Measure::Backlog(group.clone()))).collect();
+    let lag: Vec<_> = groups.iter().flat_map(|(group, counts)| lag_series(group, counts.lag_records.keys())).collect();
+    let all = html! {
+        (rate_chart(visit, "Published per second", &published))
+        (rate_chart(visit, "Acked in queues per second", &acked))
+        (backlog_chart(visit, "Backlog of queues", &backlog, for_workers().map(|(_, queue)| queue.backlog()).sum()))
+        (backlog_chart(visit, "Lag of groups", &lag, groups.values().map(GroupSummary::lag).sum()))
+    };
+    charts(visit, all)
 }
 
 fn stuck(summary: &Summary) -> Vec<Markup> {
     let entries = summary.queues.values().filter(|queue| queue.stuck.is_some()).map(|queue| {
         let link = Queue::address(&queue.listing.topic, &queue.listing.group);
-        html! { span.badge.bad { "Stuck" } span { a href=(link) { (title(queue)) } ": " (queue.overview().attention) } }
+        html! { a href=(link) { (Queue::title(queue)) } ": " (queue.overview().attention) }
     });
     entries.collect()
 }
@@ -118,11 +155,8 @@ fn unattended(summary: &Summary) -> Vec<Markup> {
     queues.sort_by_key(|(_, counts)| Reverse(counts.unattended));
     let entries = queues.into_iter().map(|((topic, group), counts)| {
         html! {
-            span.badge.warn { "Backlog" }
-            span {
-                a href=(Queue::address(topic.as_str(), group)) { (title(counts)) } " has no workers for "
-                (counted(counts.unattended, "waiting message"))
-            }
+            a href=(Queue::address(topic.as_str(), group)) { (Queue::title(counts)) } " has no workers for "
+            (counted(counts.unattended, "waiting message"))
         }
     });
     entries.collect()
@@ -132,11 +166,8 @@ fn paused(summary: &Summary) -> Vec<Markup> {
     let entries = summary.queues.iter().filter_map(|((topic, group), counts)| {
         let reason = counts.pause.as_ref()?;
         Some(html! {
-            span.badge.warn { "Paused" }
-            span {
-                a href=(Queue::address(topic.as_str(), group)) { (title(counts)) } " is paused"
-                @if !reason.is_empty() { ": " (reason) }
-            }
+            a href=(Queue::address(topic.as_str(), group)) { (Queue::title(counts)) } " is paused"
+            @if !reason.is_empty() { ": " (reason) }
         })
     });
     entries.collect()
@@ -147,10 +178,7 @@ fn dead(summary: &Summary) -> Vec<Markup> {
     queues.sort_by_key(|(_, counts)| Reverse(counts.dead_letters()));
     let entries = queues.into_iter().map(|((topic, group), counts)| {
         let link = DeadLetters::address(topic.as_str(), group);
-        html! {
-            span.badge.warn { "Failed" }
-            span { a href=(link) { (title(counts)) } " has " (counted(counts.dead_letters(), "dead letter")) }
-        }
+        html! { a href=(link) { (Queue::title(counts)) } " has " (counted(counts.dead_letters(), "dead letter")) }
     });
     entries.collect()
 }
@@ -161,10 +189,7 @@ fn abandoned(summary: &Summary) -> Vec<Markup> {
     groups.sort_by_key(|(_, counts)| Reverse(counts.lag()));
     let entries = groups.into_iter().map(|(group, counts)| {
         let lag = counted(counts.lag(), "message");
-        html! {
-            span.badge { "Behind" }
-            span { a href=(Group::address(group)) { (group) } " has no members and " (lag) " to read" }
-        }
+        html! { a href=(Group::address(group)) { (group) } " has no members and " (lag) " to read" }
     });
     entries.collect()
 }

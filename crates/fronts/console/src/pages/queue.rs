@@ -6,7 +6,7 @@ mod tenants;
 use std::cmp::Reverse;
 
 use highwater_proto::v1::{self, MessageState, QueueRole};
-use highwater_service::queues::{AMQP_KIND, ATTACHED_KIND, OWN_KIND, REDIS_KIND, SQS_KIND};
+use highwater_service::queues::{AMQP_KIND, ATTACHED_KIND, OWN_KIND, REDIS_KIND, SQS_KIND, is_declared_kind};
 use highwater_service::summary::QueueSummary;
 use highwater_service::topics::check_name;
 use highwater_types::{Operation, ResourceKind};
@@ -19,7 +19,7 @@ use self::setup::Setup;
 use super::{DeadLetters, Message, Messages, Topic};
 use crate::action::{folded_form, form};
 use crate::actions::{DeleteQueue, Pause, PurgeQueue, SetQueue};
-use crate::chart::{backlog_chart, chart, count_chart};
+use crate::chart::{backlog_chart, charts, count_chart, rate_chart};
 use crate::history::Measure;
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
@@ -121,6 +121,13 @@ impl Queue {
         address(Self::PATH, &[("name", name), ("vhost", vhost)])
     }
 
+    /// Shows the name of a queue, with its topic unless the name tells that.
+    pub(super) fn title(queue: &QueueSummary) -> Markup {
+        let listing = &queue.listing;
+        let topic = if listing.stream.is_empty() { &listing.topic } else { &listing.stream };
+        html! { (listing.name) @if !is_declared_kind(&listing.kind) { " on " (topic) } }
+    }
+
     /// Shows the protocol of a queue in a list, and its state unless that is an ordinary one.
     pub(super) fn badges(queue: &QueueSummary) -> Markup {
         let v1::QueueListing { kind, vhost, .. } = &queue.listing;
@@ -140,15 +147,15 @@ impl Queue {
     }
 
     fn state(&self, visit: &Visit, setup: &Setup, counts: &QueueCounts) -> Result<Markup> {
-        let (name, overview) = (check_name(&self.topic)?, setup.queue.counts.clone().unwrap_or_default());
-        let points = |measure: fn(String) -> Measure| {
-            visit.client.console.history.sum([(name.clone(), measure(self.group.clone()))])
-        };
-        let (backlog, now) = (points(Measure::Backlog), counts.due + counts.leased);
+        let name = check_name(&self.topic)?;
+        let overview = setup.queue.counts.clone().unwrap_or_default();
+        let series = |measure: fn(String) -> Measure| [(name.clone(), measure(self.group.clone()))];
+        let backlog = series(Measure::Backlog);
+        let now = counts.due + counts.leased;
         let (waiting, backlog) = match setup.role {
-            QueueRole::DeadLetters => (0, count_chart("Dead letters", None, &backlog, now)),
-            QueueRole::Retry => (counts.due, count_chart("Backlog", None, &backlog, now)),
-            QueueRole::Unspecified => (counts.due, backlog_chart("Backlog", &backlog, now)),
+            QueueRole::DeadLetters => (0, count_chart(visit, "Dead letters", None, &backlog, now)),
+            QueueRole::Retry => (counts.due, count_chart(visit, "Backlog", None, &backlog, now)),
+            QueueRole::Unspecified => (counts.due, backlog_chart(visit, "Backlog", &backlog, now)),
         };
         Ok(html! {
             (figures(&[
@@ -160,10 +167,7 @@ impl Queue {
                 ("Dead", &setup.dead_letters(overview.dead)),
                 ("Acked", &number(counts.acked)),
             ]))
-            .charts {
-                (backlog)
-                (chart("Acked per second", &points(Measure::Acked)))
-            }
+            (charts(visit, html! { (backlog) (rate_chart(visit, "Acked per second", &series(Measure::Acked))) }))
         })
     }
 

@@ -39,7 +39,7 @@ impl Page for Queues {
                 ("In progress", Some(|(_, counts, _)| counts.leased)),
                 ("Delayed", Some(|(_, counts, _)| counts.delayed)),
                 ("Dead", Some(|(_, counts, _)| counts.dead_letters())),
-                ("Acked per second", Some(|(.., rate)| rounded(*rate * 10.0))),
+                ("Acked/s", Some(|(.., rate)| rounded(*rate * 10.0))),
                 ("Drained in", None),
                 ("Topic", None),
             ],
@@ -51,11 +51,11 @@ impl Page for Queues {
         let queues = visit.summary.queues.iter().map(|(key, counts)| (&key.0, counts, rate(key.clone()))).collect();
         let rows = list.show(visit, queues, |(topic, counts, rate)| {
             let group = &counts.listing.group;
-            let backlog = history.sum([((*topic).clone(), Measure::Backlog(group.clone()))]);
+            let backlog = history.sum(&[((*topic).clone(), Measure::Backlog(group.clone()))]);
             // No worker is meant to drain a retry queue or a dead-letter queue.
             let forecast = (counts.role == QueueRole::Unspecified).then(|| Forecast::of(&backlog, counts.backlog()));
             html! {
-                td { a href=(Queue::address(topic.as_str(), group)) { (counts.listing.name) } (Queue::badges(counts)) }
+                td.name { a href=(Queue::address(topic.as_str(), group)) { (counts.listing.name) } (Queue::badges(counts)) }
                 td.number { (number(waiting(counts))) }
                 td.number { (age(counts.oldest_age_ms)) }
                 td.number { (or_dash(counts.workers())) }

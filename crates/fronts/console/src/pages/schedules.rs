@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_notation::shown::is_active;
 use highwater_notation::text::{exact_duration, lossy};
 use highwater_proto::v1;
 use highwater_web::problem::Result;
@@ -11,7 +12,7 @@ use serde::Deserialize;
 
 use super::Topic;
 use crate::action::{folded_form, form};
-use crate::actions::{DeleteSchedule, PauseSchedule, SetSchedule};
+use crate::actions::{DeleteSchedule, PauseSchedule, SetSchedule, TypedMessage};
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
 use crate::widgets::{List, address, counted, empty, figures, number, or_dash, sentence, table, time};
@@ -49,28 +50,57 @@ impl Page for Schedules {
                 td.whole { (or_dash(schedule.next.first().map(|next| time(next.timestamp_ms)))) }
             }
         });
-        Ok(View::new(
-            "Schedules",
-            html! { (folded_form::<SetSchedule>(visit, "Set a schedule", &[], fields())) (list) },
-        ))
+        let new = html! {
+            label { "Topic" input name="topic" required autocapitalize="none"; }
+            label { "Name" input name="name" required autocapitalize="none"; }
+            (fields(&v1::Schedule { catch_up: 1, ..Default::default() }, &Typed::default()))
+        };
+        Ok(View::new("Schedules", html! { (folded_form::<SetSchedule>(visit, "Set a schedule", &[], new)) (list) }))
     }
 }
 
-fn fields() -> Markup {
+/// The message of a schedule as the fields of a form have it.
+#[derive(Default)]
+struct Typed {
+    key: String,
+    value: String,
+    headers: String,
+}
+
+impl Typed {
+    /// Returns `None` unless the form would send the same message back, as it cannot for binary data.
+    fn of(record: &v1::Record) -> Option<Self> {
+        let lines: Vec<String> =
+            record.headers.iter().map(|header| format!("{}={}", header.name, lossy(header.value()))).collect();
+        let typed =
+            Self { key: lossy(record.key()).into(), value: lossy(record.value()).into(), headers: lines.join("\n") };
+        let sent = TypedMessage { key: &typed.key, value: &typed.value, headers: &typed.headers }.record().ok()?;
+        let is_same = sent.key == record.key && sent.value == record.value && sent.headers == record.headers;
+        // A browser drops the first line break of a text area, and the page escapes control characters.
+        let is_plain = |text: &str| !text.starts_with('\n') && text.chars().all(|it| it == '\n' || !is_active(it));
+        let is_shown =
+            !typed.key.contains('\n') && [&typed.key, &typed.value, &typed.headers].iter().all(|it| is_plain(it));
+        (is_same && is_shown).then_some(typed)
+    }
+}
+
+fn fields(schedule: &v1::Schedule, message: &Typed) -> Markup {
+    let every = (schedule.interval_ms > 0).then(|| exact_duration(Duration::from_millis(schedule.interval_ms)));
     html! {
-        label { "Topic" input name="topic" required autocapitalize="none"; }
-        label { "Name" input name="name" required autocapitalize="none"; }
-        label { "Cron expression" input name="cron" placeholder="30 2 * * mon-fri" autocapitalize="none"; }
-        label { "Or an interval" input name="every" placeholder="15m" autocapitalize="none"; }
-        label { "Time zone" input name="time_zone" placeholder="UTC"; }
-        label { "Occurrences to catch up" input name="catch_up" type="number" min="0" max="1000" placeholder="1"; }
+        label { "Cron expression" input name="cron" value=(schedule.cron) placeholder="30 2 * * mon-fri" autocapitalize="none"; }
+        label { "Or an interval" input name="every" value=[every] placeholder="15m" autocapitalize="none"; }
+        label { "Time zone" input name="time_zone" value=(schedule.time_zone) placeholder="UTC"; }
+        label { "Occurrences to catch up" input name="catch_up" type="number" min="0" max="1000" value=(schedule.catch_up); }
         label {
             "While the last message is unfinished"
-            select name="skip_overlap" { option value="false" { "store the next" } option value="true" { "skip the next" } }
+            select name="skip_overlap" {
+                option value="false" { "store the next" }
+                option value="true" selected[schedule.skip_overlap] { "skip the next" }
+            }
         }
-        label.full { "Value" textarea name="value" rows="2" {} }
-        label { "Key" input name="key" autocapitalize="none"; }
-        label { "Headers, one per line" textarea name="headers" rows="1" placeholder="priority=5" {} }
+        label.full { "Value" textarea name="value" rows="2" { (message.value) } }
+        label { "Key" input name="key" value=(message.key) autocapitalize="none"; }
+        label { "Headers, one per line" textarea name="headers" rows="1" placeholder="priority=5" { (message.headers) } }
     }
 }
 
@@ -105,6 +135,9 @@ impl Page for Schedule {
             .row {
                 (form::<PauseSchedule>(visit, &[fixed.as_slice(), &steered].concat(), steer))
                 (form::<DeleteSchedule>(visit, &fixed, html! { button { "Delete…" } }))
+            }
+            @if let Some(message) = schedule.record.as_ref().and_then(Typed::of) {
+                (folded_form::<SetSchedule>(visit, "Change the schedule", &fixed, fields(&schedule, &message)))
             }
             #state data-live { (state(&schedule, &described)) }
         };

@@ -1,5 +1,7 @@
 //! The list of topics, and the page of one.
 
+mod flow;
+
 use highwater_notation::text::{is_unlimited, list, rounded_duration, size};
 use highwater_proto::v1;
 use highwater_service::summary::TopicSummary;
@@ -10,10 +12,11 @@ use highwater_web::problem::Result;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::{Group, Messages, Queue};
+use self::flow::flow;
+use super::Messages;
 use crate::action::{folded_form, form};
 use crate::actions::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic};
-use crate::chart::{chart, rate_text, rounded};
+use crate::chart::{charts, rate_chart, rate_text, rounded};
 use crate::held_back;
 use crate::history::Measure;
 use crate::layout::Section;
@@ -78,6 +81,7 @@ impl Page for Topic {
     async fn view(self, visit: &Visit) -> Result<View> {
         let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
         let (name, partitions) = (check_name(&self.topic)?, described.topic.unwrap_or_default().partitions);
+        let flow = flow(visit, &name).await?;
         let counts = visit.summary.topics.get(&name).copied().unwrap_or_default();
         let (may, fixed) =
             (|operation| visit.offers(operation, ResourceKind::Topic, &self.topic), [("topic", name.as_str())]);
@@ -95,8 +99,9 @@ impl Page for Topic {
                     ("Partitions", &counts.partitions),
                     ("Replicas", &counts.replicas),
                 ]))
-                (chart("Published per second", &visit.client.console.history.sum([(name.clone(), Measure::Published)])))
-                (readers(visit, &name))
+                h2 { "Flow" }
+                (flow)
+                (charts(visit, rate_chart(visit, "Published per second", &[(name.clone(), Measure::Published)])))
                 h2 { "Partitions" }
                 (partition_table(visit, &partitions))
             }
@@ -127,45 +132,6 @@ impl Topic {
 
     pub(super) fn link(visit: &Visit, topic: &str) -> Markup {
         html! { a href=(Self::address(topic)) { (visit.topic_name(topic)) } }
-    }
-}
-
-fn readers(visit: &Visit, topic: &TopicName) -> Markup {
-    let queues = visit.summary.queues.iter().filter(|((of, _), _)| of == topic);
-    let queues = queues.map(|((_, group), counts)| {
-        (
-            &counts.listing.name,
-            Queue::address(topic.as_str(), group),
-            "queue",
-            counts.backlog(),
-            Some(counts.delayed),
-            counts.workers(),
-        )
-    });
-    let groups = visit.summary.groups.iter().filter_map(|(group, counts)| {
-        counts
-            .lag_records
-            .get(topic.as_str())
-            .map(|lag| (group, Group::address(group), "consumer group", *lag, None, Some(counts.members)))
-    });
-    let all: Vec<_> = queues.chain(groups).collect();
-    let (shown, links) = paged(visit, "readers", &all);
-    html! {
-        @if !all.is_empty() {
-            h2 { "Read by" }
-            (table("Read by", &["Name", "Kind", "#Messages left", "#Delayed", "#Workers or members"], html! {
-                @for (name, link, kind, left, delayed, workers) in shown {
-                    tr {
-                        td { a href=(link) { (name) } }
-                        td { (kind) }
-                        td.number { (number(*left)) }
-                        td.number { (or_dash(delayed.map(number))) }
-                        td.number { (or_dash(*workers)) }
-                    }
-                }
-            }))
-            (links)
-        }
     }
 }
 

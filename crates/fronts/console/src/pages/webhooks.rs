@@ -4,6 +4,8 @@ use highwater_notation::text::rounded_duration;
 use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_service::topics::check_name;
+use highwater_types::access::CLUSTER_NAME;
+use highwater_types::{Operation, ResourceKind};
 use highwater_web::problem::Result;
 use highwater_web::webhooks::existing_webhook;
 use maud::{Markup, html};
@@ -25,6 +27,16 @@ struct Row {
     open: Option<u64>,
     dead: Option<u64>,
     is_paused: bool,
+}
+
+impl Webhooks {
+    /// Returns the webhooks for another page: none if the visitor may not see them.
+    pub(super) async fn visible(visit: &Visit) -> Result<Vec<v1::Webhook>> {
+        if !visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME) {
+            return Ok(Vec::new());
+        }
+        Ok(visit.client.list_webhooks(v1::ListWebhooksRequest {}).await?.webhooks)
+    }
 }
 
 impl Page for Webhooks {

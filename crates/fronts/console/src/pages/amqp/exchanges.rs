@@ -12,9 +12,9 @@ use crate::action::{folded_form, form};
 use crate::actions::{ChangeBinding, PublishToExchange};
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
+use crate::pages::SnsTopic;
 use crate::widgets::{List, address, empty, hidden, paged, sentence, table};
 
-const SNS_KIND: &str = "x-sns";
 const BINDING_HEADINGS: [&str; 5] = ["Exchange", "Virtual host", "Routing key", "Destination", "Arguments"];
 const SUBSCRIPTION_HEADINGS: [&str; 3] = ["SNS topic", "Queue", "Attributes"];
 
@@ -75,6 +75,9 @@ impl Page for Exchange {
     const SECTION: Section = Section::Amqp;
 
     async fn view(self, visit: &Visit) -> Result<View> {
+        if self.vhost == SNS_VHOST {
+            return SnsTopic::of_exchange(self.name, self.route, self.headers).view(visit).await;
+        }
         let Self { vhost, name, key, headers, .. } = &self;
         let exchange = visit.client.managed_host(vhost)?.find_exchange(name)?;
         let is_shown = |it: &v1::Binding| {
@@ -83,45 +86,43 @@ impl Page for Exchange {
         };
         let bindings = visit.client.select_bindings(Some(vhost.clone()), &is_shown).await?;
         let targets = if self.route {
-            self.targets(visit).await
+            Self::route(visit, vhost, name, key, headers).await
         } else {
             html! {}
         };
-        let is_sns = exchange.kind == SNS_KIND;
-        let (kind, heading) = if is_sns { ("SNS topic", "Subscriptions") } else { ("Exchange", "Bindings") };
         let body = html! {
-            @if !is_sns { p { "Type " code { (exchange.kind) } " in virtual host " code { (vhost) } " " (features_of(&exchange)) } }
+            p { "Type " code { (exchange.kind) } " in virtual host " code { (vhost) } " " (features_of(&exchange)) }
             (self.forms(visit, &exchange))
             h2 { "Where would a message go?" }
             form {
                 (hidden(&[("vhost", vhost.as_str()), ("name", name), ("route", "true")]))
-                @if !is_sns { label { "Routing key" input name="key" value=(key) autocapitalize="none"; } }
-                label {
-                    @if is_sns { "Attributes, as JSON" } @else { "Headers, as JSON" }
-                    input name="headers" value=(headers) placeholder=r#"{"format": "pdf"}"#;
-                }
+                label { "Routing key" input name="key" value=(key) autocapitalize="none"; }
+                label { "Headers, as JSON" input name="headers" value=(headers) placeholder=r#"{"format": "pdf"}"#; }
                 button { "Show the route" }
             }
             (targets)
-            h2 { (heading) }
+            h2 { "Bindings" }
             @if name.is_empty() {
                 (empty("The default exchange reaches each queue by its name."))
             } @else if bindings.is_empty() {
-                (empty(if is_sns { "No queue is subscribed to this SNS topic." } else { "Nothing is bound to this exchange." }))
+                (empty("Nothing is bound to this exchange."))
             } @else {
-                (Self::binding_table(visit, heading, &bindings, &[]))
+                (Self::binding_table(visit, "Bindings", &bindings, &[]))
             }
         };
-        Ok(View::new(format!("{kind} {}", shown_name(name)), body))
+        Ok(View::new(format!("Exchange {}", shown_name(name)), body))
     }
 }
 
 impl Exchange {
     pub(crate) fn address(vhost: &str, name: &str) -> String {
+        if vhost == SNS_VHOST {
+            return SnsTopic::address(name);
+        }
         address(Self::PATH, &[("vhost", vhost), ("name", name)])
     }
 
-    fn link(vhost: &str, name: &str) -> Markup {
+    pub(crate) fn link(vhost: &str, name: &str) -> Markup {
         html! { a href=(Self::address(vhost, name)) { (shown_name(name)) } }
     }
 
@@ -146,36 +147,31 @@ impl Exchange {
     }
 
     fn forms(&self, visit: &Visit, exchange: &v1::Exchange) -> Markup {
-        let is_sns = exchange.kind == SNS_KIND;
         let publish = html! {
             label.full { "Body" textarea name="body" rows="4" placeholder=r#"{"order": 17}"# {} }
-            @if !is_sns { label { "Routing key" input name="routing_key" autocapitalize="none"; } }
-            @else if self.name.ends_with(".fifo") { label { "Message group" input name="routing_key" required autocapitalize="none"; } }
-            label.grow { @if is_sns { "Attributes, as JSON" } @else { "Headers, as JSON" } input name="headers"; }
+            label { "Routing key" input name="routing_key" autocapitalize="none"; }
+            label.grow { "Headers, as JSON" input name="headers"; }
         };
         let bind = html! {
-            @if is_sns { (hidden(&[("destination_kind", "topic")])) } @else {
-                label { "To" select name="destination_kind" { @for kind in ["queue", "exchange", "topic"] { option { (kind) } } } }
-            }
-            label { @if is_sns { "SQS queue" } @else { "Name" } input name="destination" required autocapitalize="none"; }
-            @if !is_sns { label { "Routing key" input name="routing_key" autocapitalize="none"; } }
-            label.grow { @if is_sns { "Attributes, as JSON" } @else { "Arguments, as JSON" } input name="arguments"; }
+            label { "To" select name="destination_kind" { @for kind in ["queue", "exchange", "topic"] { option { (kind) } } } }
+            label { "Name" input name="destination" required autocapitalize="none"; }
+            label { "Routing key" input name="routing_key" autocapitalize="none"; }
+            label.grow { "Arguments, as JSON" input name="arguments"; }
         };
-        let (vhost, is_sns_text) = (("vhost", self.vhost.as_str()), is_sns.to_string());
+        let vhost = ("vhost", self.vhost.as_str());
         html! {
-            @if is_sns || !exchange.internal {
-                (folded_form::<PublishToExchange>(visit, "Publish a message", &[vhost, ("exchange", &self.name), ("is_sns", &is_sns_text)], publish))
+            @if !exchange.internal {
+                (folded_form::<PublishToExchange>(visit, "Publish a message", &[vhost, ("exchange", &self.name)], publish))
             }
             @if !self.name.is_empty() {
-                (folded_form::<ChangeBinding>(visit, if is_sns { "Subscribe a queue" } else { "Add a binding" }, &[vhost, ("source", &self.name)], bind))
+                (folded_form::<ChangeBinding>(visit, "Add a binding", &[vhost, ("source", &self.name)], bind))
             }
         }
     }
 
-    /// Shows where the message of the form would go. An error stays beside the form, so that it can be corrected.
-    async fn targets(&self, visit: &Visit) -> Markup {
-        let [vhost, exchange, routing_key, headers] =
-            [&self.vhost, &self.name, &self.key, &self.headers].map(String::clone);
+    /// Shows where a message would go. An error stays beside the form, so that it can be corrected.
+    pub(crate) async fn route(visit: &Visit, vhost: &str, exchange: &str, key: &str, headers: &str) -> Markup {
+        let [vhost, exchange, routing_key, headers] = [vhost, exchange, key, headers].map(str::to_owned);
         let route =
             match visit.client.lookup_route(v1::LookupRouteRequest { vhost, exchange, routing_key, headers }).await {
                 Ok(route) => route,
@@ -185,7 +181,7 @@ impl Exchange {
             return empty("The message would reach no queue or topic that you may see.");
         }
         let rows = html! {
-            @for queue in &route.queues { tr { td { (queue_link(&queue.name)) } td { (home(visit, queue)) } } }
+            @for queue in &route.queues { tr { td { (NamedQueues::link(visit, &queue.vhost, &queue.name)) } td { (home(visit, queue)) } } }
             @for topic in &route.topics { tr { td { "–" } td { (Topic::link(visit, topic)) } } }
         };
         table("Route", &["Queue", "Topic"], rows)
@@ -200,23 +196,15 @@ fn features_of(it: &v1::Exchange) -> Markup {
     features(&[("durable", it.durable), ("auto-delete", it.auto_delete), ("internal", it.internal)], &it.arguments)
 }
 
-fn queue_link(name: &str) -> Markup {
-    html! { a href=(address(NamedQueues::PATH, &[("search", name)])) { (name) } }
-}
-
-/// Links to the page of the destination. A queue in memory has none, so its link leads to the list of named queues.
 fn destination_link(visit: &Visit, it: &v1::Binding) -> Markup {
     let name = it.destination.as_str();
-    let to_queue = |topic: &str, group: &str| html! { a href=(Queue::address(topic, group)) { (name) } };
     match it.destination_kind.as_str() {
         "exchange" => Exchange::link(&it.vhost, name),
-        "topic" if it.vhost == SNS_VHOST && visit.queue(name, SQS_KIND).is_some() => to_queue(name, SQS_KIND),
-        "topic" => Topic::link(visit, name),
-        _ => {
-            let mut queues = visit.summary.queues.values().map(|queue| &queue.listing);
-            let found = queues.find(|queue| queue.vhost == it.vhost && queue.name == name);
-            found.map_or_else(|| queue_link(name), |queue| to_queue(&queue.topic, &queue.group))
+        "topic" if it.vhost == SNS_VHOST && visit.queue(name, SQS_KIND).is_some() => {
+            html! { a href=(Queue::address(name, SQS_KIND)) { (name) } }
         }
+        "topic" => Topic::link(visit, name),
+        _ => NamedQueues::link(visit, &it.vhost, name),
     }
 }
 
