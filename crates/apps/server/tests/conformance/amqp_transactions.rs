@@ -10,7 +10,7 @@ use highwater_groups::transaction::{Producer, Transaction, TransactionalId};
 use highwater_routing::topology::QUEUE_GROUP;
 use highwater_tests::Dice;
 use highwater_types::{ProducerEpoch, ProducerId};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, pass_seconds, simulate};
@@ -112,35 +112,45 @@ fn each_message_is_in_its_source_or_once_in_both_targets() {
 }
 
 /// A restore has this effect if the copy of the queue is newer than that of the coordinator.
+async fn assert_an_unknown_reservation_ends(cluster: &Cluster) {
+    amqp::connect(cluster, 0).await.unwrap().declare(QUEUE).await;
+    cluster.lead(QUEUE, 1).await;
+    let mut session = amqp10::connect(cluster, 0).await.unwrap();
+    assert_eq!(session.publish(&address(QUEUE), "reserved", None).await, Some(State::Accepted));
+    let partition = cluster.replica(1, QUEUE).unwrap();
+    let queues = partition.queues();
+    let group = GroupId::new(QUEUE_GROUP).unwrap();
+    let worker = WorkerId::new("lost").unwrap();
+    let acquire = || Command::Acquire { worker: worker.clone(), max: 1, terms: Default::default() };
+    let token = loop {
+        let Ok(Answer::Acquire(acquired)) = queues.ask(&group, acquire()).await else { panic!("no answer") };
+        match acquired.leases.first() {
+            Some(lease) => break lease.token,
+            None => pass_seconds(1).await,
+        }
+    };
+    let producer = Producer { id: ProducerId::new(77), epoch: ProducerEpoch::new(0) };
+    let transaction = Box::new(Transaction { id: TransactionalId::new("lost").unwrap(), producer, number: 1 });
+    queues.ask(&group, Command::Reserve { worker, tokens: vec![token], transaction }).await.unwrap();
+    assert!(queues.with_image(|image| image.queue(&group).unwrap().reservations().count() == 1));
+    cluster.lead(QUEUE, 2).await;
+
+    pass_seconds(120).await;
+    let mut session = amqp10::connect(cluster, 0).await.unwrap();
+    assert_eq!(drain(&mut session, QUEUE).await, ["reserved"]);
+}
+
 #[test]
 fn a_message_that_an_unknown_transaction_has_reserved_is_delivered_again() {
-    simulate(3, async |cluster| {
-        amqp::connect(cluster, 0).await.unwrap().declare(QUEUE).await;
-        cluster.lead(QUEUE, 1).await;
-        let mut session = amqp10::connect(cluster, 0).await.unwrap();
-        assert_eq!(session.publish(&address(QUEUE), "reserved", None).await, Some(State::Accepted));
-        let partition = cluster.replica(1, QUEUE).unwrap();
-        let queues = partition.queues();
-        let group = GroupId::new(QUEUE_GROUP).unwrap();
-        let worker = WorkerId::new("lost").unwrap();
-        let acquire = || Command::Acquire { worker: worker.clone(), max: 1, terms: Default::default() };
-        let token = loop {
-            let Ok(Answer::Acquire(acquired)) = queues.ask(&group, acquire()).await else { panic!("no answer") };
-            match acquired.leases.first() {
-                Some(lease) => break lease.token,
-                None => pass_seconds(1).await,
+    for has_coordinators in [false, true] {
+        simulate(3, async |cluster| {
+            if has_coordinators {
+                cluster.ask("POST /v1/topics", json!({"name": "other"})).await;
+                cluster.ask("POST /v1/groups/g/commit", json!({"topic": "other", "partition": 0, "offset": 0})).await;
             }
-        };
-        let producer = Producer { id: ProducerId::new(77), epoch: ProducerEpoch::new(0) };
-        let transaction = Box::new(Transaction { id: TransactionalId::new("lost").unwrap(), producer, number: 1 });
-        queues.ask(&group, Command::Reserve { worker, tokens: vec![token], transaction }).await.unwrap();
-        assert!(queues.with_image(|image| image.queue(&group).unwrap().reservations().count() == 1));
-        cluster.lead(QUEUE, 2).await;
-
-        pass_seconds(120).await;
-        let mut session = amqp10::connect(cluster, 0).await.unwrap();
-        assert_eq!(drain(&mut session, QUEUE).await, ["reserved"]);
-    });
+            assert_an_unknown_reservation_ends(cluster).await;
+        });
+    }
 }
 
 #[test]

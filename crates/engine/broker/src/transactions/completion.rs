@@ -68,7 +68,7 @@ impl Transactions {
     }
 
     /// Returns whether this node has all changes of the metadata that were made before the call.
-    async fn is_metadata_current(&self) -> bool {
+    pub(super) async fn is_metadata_current(&self) -> bool {
         let Some(peers) = &self.peers else { return true };
         let nodes: Vec<_> = self.router.image().nodes().map(|node| node.node).collect();
         for node in nodes.into_iter().filter(|node| *node == self.router.node() || peers.is_connected(*node)) {

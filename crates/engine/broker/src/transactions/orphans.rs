@@ -12,6 +12,7 @@ use highwater_groups::transaction::{Answer, Command, Transaction};
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::{Call, Transactions};
+use crate::coordinator;
 use crate::pace::{Pace, VISITS_PER_CHECK};
 use crate::partition::PartitionHandle;
 
@@ -61,6 +62,11 @@ impl Transactions {
     }
 
     async fn is_over(&self, transaction: &Transaction) -> bool {
+        // Restored metadata can be older than the first transaction, which has made the coordinators.
+        let has_no_coordinator = || coordinator::topic(&self.router.image()).is_none();
+        if has_no_coordinator() && self.is_metadata_current().await && has_no_coordinator() {
+            return true;
+        }
         match self.decide(&transaction.id, Command::Describe).await {
             Ok(Answer::Done(status)) => status.transaction != *transaction || !status.phase.is_pending(),
             Ok(Answer::NeedsProducerId) => false,
