@@ -154,12 +154,7 @@ impl World {
             }
             Op::Cancel { pick: number, ends_lease } => self.cancel(pick(number, self.leader.log_end), ends_lease),
             Op::Send(command) => self.send(command),
-            Op::Retain { by } => {
-                let open =
-                    self.leader.queue().unfinished_in_log(offset((self.log_start + by).min(self.leader.log_end)));
-                let records = open.map(|range| (range.start, Bytes::from_static(b"its record"))).collect();
-                self.send(Command::Retain { records });
-            }
+            Op::Retain { by } => self.retain(by),
             Op::Trim { by } => {
                 self.log_start = (self.log_start + by).min(self.leader.log_end);
                 self.send(Command::Trim { start: offset(self.log_start), cause: Default::default() });
@@ -188,6 +183,12 @@ impl World {
                 }
             }
         }
+    }
+
+    fn retain(&mut self, by: u64) {
+        let open = self.leader.queue().unfinished_in_log(offset((self.log_start + by).min(self.leader.log_end)));
+        let records = open.map(|range| (range.start, Bytes::from_static(b"its record"))).collect();
+        self.send(Command::Retain { records });
     }
 
     fn cancel(&mut self, offset: Offset, ends_lease: bool) {
