@@ -38,13 +38,16 @@ module.exports = ({ address, markup, shell }) => {
       await person.checkAccessibility();
       await person.follow("parked", "parked");
       assert.match((await boxes(person, "Sources")).join("\n"), /Exchange failed\nDead letters of parcels .* 2 waiting/);
+      shell("highwater amqp declare scanned --argument x-queue-type=stream");
+      await person.page.goto("/console/topic?topic=scanned");
+      assert.match((await boxes(person, "Readers"))[0], /^AMQP stream Consumers of scanned/);
     },
 
     async "delete the policy"(person) {
       await person.follow("Policies", POLICY);
       await person.send("Delete…");
       await person.send("Delete the policy");
-      await person.sees("There are no policies yet");
+      await person.sees("There are no policies that you may see");
     },
 
     async "create an SNS topic, subscribe a queue with a filter, and delete it"(person) {

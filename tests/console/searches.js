@@ -24,6 +24,8 @@ module.exports = ({ address, shell }) => {
       await person.send("Go", { text: "track" });
       await person.follow("tracking");
       await person.sees("Lag in messages 1");
+      await person.send("Go", { text: "amq.direct" });
+      assert.deepEqual(await person.page.locator("td:nth-child(2)").allInnerTexts(), ["exchange"]);
       await person.send("Go", { text: "uploads" });
       await person.sees("uploads SNS topic");
       await person.follow("Find a message with this ID");

@@ -123,6 +123,10 @@ const tasks = {
     await person.checkAccessibility();
     await person.act("Change the schedule", { cron: "45 2 1 1 *" });
     await person.sees("Replaced yearly", `Value: ${markup("value")}`, "-01-01T02:45:00+01:00");
+    await person.follow("Schedules");
+    await person.act("Set a schedule", { ...fields, cron: "@daily" });
+    await person.sees("yearly exists already");
+    await person.follow("Go back");
     await person.send("Pause");
     await person.sees("The schedule is paused");
     await person.follow("Schedules");

@@ -22,6 +22,8 @@ pub struct TopicFlow {
     pub dying_queues: Vec<QueueKey>,
     /// The queues that the dead letters of each of its queue groups can reach.
     pub dead_letter_queues: BTreeMap<String, Vec<QueueKey>>,
+    /// The name of the AMQP stream that it stores.
+    pub stream: Option<String>,
     /// The mirror that copies it from another cluster.
     pub mirror: Option<String>,
 }
@@ -40,6 +42,8 @@ impl AdminService {
             _ => false,
         };
         flow.bindings = self.amqp().select_bindings(None, &leads_here).await?;
+        let is_its_stream = |queue: &v1::NamedQueue| queue.kind == "stream" && queue.topic() == name;
+        flow.stream = self.amqp().queue_outlines().await?.into_iter().find(is_its_stream).map(|queue| queue.name);
         // A large exchange for dead letters makes this slow, and many queues usually share it.
         let mut known_targets = BTreeMap::new();
         for queue in queues_with_dead_letter_rules(&image) {

@@ -56,11 +56,18 @@ impl Action for SetPolicy {
         Policy::address(&self.policy())
     }
 
-    async fn preview(&self, _: &Client) -> Result<Option<Preview>> {
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let policies =
+            client.list_policies(v1::ListPoliciesRequest { vhost: Some(self.vhost.clone()) }).await?.policies;
+        let replaced = policies.iter().find(|it| it.name == self.name && it.operator == self.operator);
         let body = html! {
             p.notice.warn {
-                "It applies at once to existing queues whose names match " code { (self.pattern) }
+                "It applies at once to "
+                @if self.pattern.is_empty() { "all existing queues" } @else { "the existing queues whose names match " code { (self.pattern) } }
                 ". A limit on their length or their age can delete messages."
+            }
+            @if let Some(old) = replaced {
+                p { "It replaces the policy with this name, which has the pattern " code { (old.pattern) } " and the settings " code { (old.definition) } "." }
             }
         };
         Ok(Some(Preview { order: "Set the policy".to_owned(), body }))

@@ -25,6 +25,8 @@ pub(crate) struct SetSchedule {
     key: String,
     value: String,
     headers: String,
+    #[serde(default)]
+    is_change: bool,
 }
 
 impl SetSchedule {
@@ -49,6 +51,15 @@ impl Action for SetSchedule {
 
     fn next(&self) -> String {
         Schedule::address(&self.topic, &self.name)
+    }
+
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let request = v1::DescribeScheduleRequest { topic: self.topic.clone(), name: self.name.clone() };
+        if self.is_change || client.describe_schedule(request).await.is_err() {
+            return Ok(None);
+        }
+        let body = html! { p.notice.warn { b { (self.name) } " exists already. Its times, its settings and its message are replaced." } };
+        Ok(Some(Preview { order: "Replace the schedule".to_owned(), body }))
     }
 
     async fn run(&self, client: &Client) -> Result<String> {

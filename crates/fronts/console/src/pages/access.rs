@@ -50,9 +50,9 @@ impl Page for Users {
                     }))
                 }
             }
-            (list.show(visit, users, |user| html! {
+            (list.show_stacked(visit, users, |user| html! {
                 td { (user.name) }
-                td { @if user.admin { "everything" } @else { a href=(rules(&user.name)) { "what rules allow" } } }
+                td data-label="May do" { @if user.admin { "everything" } @else { a href=(rules(&user.name)) { "what rules allow" } } }
                 td { @for role in &user.roles { a href=(rules(&format!("role:{role}"))) { (role) } " " } }
                 td { @if may_change { (form::<DeleteUser>(visit, &[("user", &user.name)], html! { button { "Delete…" } })) } }
             }))
@@ -90,7 +90,7 @@ impl Page for Rules {
                     label { "From the IP address" input name="host" placeholder="any"; }
                 }))
             }
-            (list.show(visit, rules, |rule| rule_row(visit, rule, may_change)))
+            (list.show_stacked(visit, rules, |rule| rule_row(visit, rule, may_change)))
             @if !permissions.is_empty() { (patterns(visit, permissions)) }
         };
         Ok(View::new("Permissions", body))
@@ -107,7 +107,7 @@ fn patterns(visit: &Visit, permissions: Vec<v1::PermissionPattern>) -> Markup {
     html! {
         h2 { (list.name) }
         p { "These are changed through RabbitMQ's management API." }
-        (list.show(visit, permissions, |it| html! {
+        (list.show_stacked(visit, permissions, |it| html! {
             td { (it.user) }
             td { (it.vhost) }
             td.whole { (it.operation) }

@@ -33,8 +33,8 @@ impl Page for Clients {
                 ("Client", None),
                 ("User", None),
                 ("Node", Some(|it| it.node)),
-                ("In per second", Some(|it| it.receive_rate)),
-                ("Out per second", Some(|it| it.send_rate)),
+                ("In/s", Some(|it| it.receive_rate)),
+                ("Out/s", Some(|it| it.send_rate)),
                 ("Since", None),
                 ("Action", None),
             ],
@@ -47,7 +47,7 @@ impl Page for Clients {
             html! {
                 td.whole { (it.address) }
                 td.whole { (it.protocol) @if it.encrypted { " " span.badge { "TLS" } } }
-                td.wide { (short_name(&it.name)) }
+                td { (short_name(&it.name)) }
                 td.whole data-label="User" { (or_dash(it.user.as_ref())) }
                 td.number data-label="Node" { (it.node) }
                 td.number data-label="In per second" { (size(it.receive_rate)) }

@@ -36,7 +36,7 @@ impl Page for Policies {
                 ("Settings", None),
             ],
             text: |it| format!("{} {} {}", it.name, it.vhost, it.pattern),
-            when_empty: html! { "There are no policies yet. A policy gives settings to all AMQP queues whose names match a pattern." },
+            when_empty: html! { "There are no policies that you may see. A policy gives settings to all AMQP queues whose names match a pattern." },
         };
         let rows = list.show_stacked(visit, policies, |it| {
             html! {

@@ -15,7 +15,7 @@ use crate::action::{folded_form, form};
 use crate::actions::{DeleteSchedule, PauseSchedule, SetSchedule, TypedMessage};
 use crate::layout::Section;
 use crate::page::{Page, View, Visit};
-use crate::widgets::{List, address, counted, empty, figures, number, or_dash, sentence, table, time};
+use crate::widgets::{List, address, counted, empty, figures, hidden, number, or_dash, sentence, table, time};
 
 #[derive(Deserialize)]
 pub(crate) struct Schedules {}
@@ -72,8 +72,7 @@ impl Typed {
     fn of(record: &v1::Record) -> Option<Self> {
         let lines: Vec<String> =
             record.headers.iter().map(|header| format!("{}={}", header.name, lossy(header.value()))).collect();
-        let typed =
-            Self { key: lossy(record.key()).into(), value: lossy(record.value()).into(), headers: lines.join("\n") };
+        let typed = Self { key: lossy(record.key()), value: lossy(record.value()), headers: lines.join("\n") };
         let sent = TypedMessage { key: &typed.key, value: &typed.value, headers: &typed.headers }.record().ok()?;
         let is_same = sent.key == record.key && sent.value == record.value && sent.headers == record.headers;
         // A browser drops the first line break of a text area, and the page escapes control characters.
@@ -87,6 +86,8 @@ impl Typed {
 fn fields(schedule: &v1::Schedule, message: &Typed) -> Markup {
     let every = (schedule.interval_ms > 0).then(|| exact_duration(Duration::from_millis(schedule.interval_ms)));
     html! {
+        // The page of a schedule shows what it replaces, so its form needs no preview.
+        @if !schedule.name.is_empty() { (hidden(&[("is_change", "true")])) }
         label { "Cron expression" input name="cron" value=(schedule.cron) placeholder="30 2 * * mon-fri" autocapitalize="none"; }
         label { "Or an interval" input name="every" value=[every] placeholder="15m" autocapitalize="none"; }
         label { "Time zone" input name="time_zone" value=(schedule.time_zone) placeholder="UTC"; }
@@ -138,6 +139,8 @@ impl Page for Schedule {
             }
             @if let Some(message) = schedule.record.as_ref().and_then(Typed::of) {
                 (folded_form::<SetSchedule>(visit, "Change the schedule", &fixed, fields(&schedule, &message)))
+            } @else if schedule.record.is_some() {
+                p.muted { "A form cannot hold its message exactly. Change it with " code { "highwater schedule set" } "." }
             }
             #state data-live { (state(&schedule, &described)) }
         };

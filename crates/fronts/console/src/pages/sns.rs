@@ -3,7 +3,7 @@
 use highwater_notation::url::only_server;
 use highwater_proto::v1;
 use highwater_routing::filter::POLICY;
-use highwater_routing::topology::SNS_VHOST;
+use highwater_routing::topology::{RESERVED_PREFIX, SNS_VHOST};
 use highwater_service::management::unknown;
 use highwater_service::queues::SQS_KIND;
 use highwater_service::sqs::{self, Standing, Subscription};
@@ -130,6 +130,11 @@ impl Page for SnsTopic {
 impl SnsTopic {
     pub(crate) fn address(name: &str) -> String {
         address(Self::PATH, &[("name", name)])
+    }
+
+    /// Returns whether an exchange is a topic of SNS. Their virtual host also has the built-in exchanges.
+    pub(super) fn is_exchange(vhost: &str, name: &str) -> bool {
+        vhost == SNS_VHOST && !name.is_empty() && !name.starts_with(RESERVED_PREFIX)
     }
 
     /// Returns the page for the address that an exchange has.

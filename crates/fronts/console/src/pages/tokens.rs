@@ -45,10 +45,10 @@ impl Page for Tokens {
                     label { "Expires in" input name="expires" placeholder="90d, or empty for never"; }
                 }))
             }
-            (list.show(visit, tokens, |token| html! {
+            (list.show_stacked(visit, tokens, |token| html! {
                 td { (token.name) }
-                td { (token.user) }
-                td {
+                td data-label="User" { (token.user) }
+                td data-label="Expires" {
                     @if let Some(at_ms) = token.expires_at_ms {
                         (time(at_ms)) @if at_ms <= now_ms { " " span.badge.warn { "expired" } }
                     } @else { "never" }

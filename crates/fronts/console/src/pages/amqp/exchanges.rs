@@ -75,7 +75,7 @@ impl Page for Exchange {
     const SECTION: Section = Section::Amqp;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        if self.vhost == SNS_VHOST {
+        if SnsTopic::is_exchange(&self.vhost, &self.name) {
             return SnsTopic::of_exchange(self.name, self.route, self.headers).view(visit).await;
         }
         let Self { vhost, name, key, headers, .. } = &self;
@@ -116,7 +116,7 @@ impl Page for Exchange {
 
 impl Exchange {
     pub(crate) fn address(vhost: &str, name: &str) -> String {
-        if vhost == SNS_VHOST {
+        if SnsTopic::is_exchange(vhost, name) {
             return SnsTopic::address(name);
         }
         address(Self::PATH, &[("vhost", vhost), ("name", name)])

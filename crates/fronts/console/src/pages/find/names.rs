@@ -6,7 +6,7 @@ use highwater_web::problem::Result;
 use maud::{Markup, html};
 
 use crate::page::{Page, Visit};
-use crate::pages::{Exchange, Group, NamedQueues, Queue, Topic, Webhook, Webhooks};
+use crate::pages::{Exchange, Group, NamedQueues, Queue, SnsTopic, Topic, Webhook, Webhooks};
 use crate::widgets::{address, counted, paged, table};
 
 struct Named {
@@ -72,10 +72,11 @@ async fn of_routing(visit: &Visit, has_text: &(dyn Fn(&str) -> bool + Sync)) -> 
     let exchanges = visit.client.list_exchanges(v1::ListExchangesRequest::default()).await?.exchanges;
     for v1::Exchange { vhost, name, .. } in exchanges.into_iter().filter(|exchange| has_text(&exchange.name)) {
         let link = Exchange::address(&vhost, &name);
-        found.push(match vhost.as_str() {
-            SNS_VHOST => Named { name, kind: "SNS topic", link, detail: String::new() },
-            _ => Named { name, kind: "exchange", link, detail: format!("in the virtual host {vhost}") },
-        });
+        if SnsTopic::is_exchange(&vhost, &name) {
+            found.push(Named { name, kind: "SNS topic", link, detail: String::new() });
+        } else if vhost != SNS_VHOST {
+            found.push(Named { name, kind: "exchange", link, detail: format!("in the virtual host {vhost}") });
+        }
     }
     for webhook in Webhooks::visible(visit).await?.into_iter().filter(|webhook| has_text(&webhook.name)) {
         let link = Webhook::address(&webhook.name);

@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use crate::chart::rate_text;
 use crate::history::Measure;
 use crate::page::{Page, Visit};
-use crate::pages::{DeadLetters, Exchange, Group, Mirrors, Queue, Schedules, Webhook, Webhooks};
+use crate::pages::{Consumers, DeadLetters, Exchange, Group, Mirrors, Queue, Schedules, Webhook, Webhooks};
 use crate::widgets::{address, counted, number, paged_by};
 
 /// The most boxes in a column, and the most keys or dead-letter queues of one box.
@@ -23,6 +23,7 @@ const ITEMS_MAX: usize = 3;
 enum Reader<'a> {
     Queue(&'a QueueKey, &'a QueueSummary),
     Group(&'a str, &'a GroupSummary),
+    Stream(&'a str),
 }
 
 struct Drawing<'a> {
@@ -49,7 +50,7 @@ pub(super) async fn flow(visit: &Visit, topic: &TopicName) -> Result<Markup> {
             .middle { (node("Topic", html! { b { (visit.topic_name(topic.as_str())) } }, html! { (per_second(published)) " · " (counted(records, "message")) })) }
             ul.readers aria-label="Readers" {
                 @for reader in readers { li { (drawing.reader(reader)) } }
-                @if readers.is_empty() { li { .node.muted { "No queue or consumer group reads it." } } }
+                @if readers.is_empty() { li { .node.muted { "No queue or consumer group reads it. Readers without a group are not shown." } } }
             }
         }
         (more_sources) (more_readers)
@@ -110,12 +111,17 @@ impl Drawing<'_> {
         let queues = summary.queues.iter().filter(|((topic, _), _)| topic == self.topic);
         let groups = summary.groups.iter().filter(|(_, group)| group.lag_records.contains_key(self.topic.as_str()));
         let queues = queues.map(|(key, queue)| Reader::Queue(key, queue));
-        queues.chain(groups.map(|(name, group)| Reader::Group(name, group))).collect()
+        let groups = groups.map(|(name, group)| Reader::Group(name, group));
+        self.flow.stream.as_deref().map(Reader::Stream).into_iter().chain(queues).chain(groups).collect()
     }
 
     fn reader(&self, reader: &Reader<'_>) -> Markup {
         match *reader {
             Reader::Queue(key, queue) => html! { (self.queue(key, queue)) (self.dead_letters(key, queue)) },
+            Reader::Stream(name) => {
+                let link = html! { a href=(address(Consumers::PATH, &[("search", name)])) { "Consumers of " (name) } };
+                node("AMQP stream", link, html! { "each reads from its own offset" })
+            }
             Reader::Group(name, group) => {
                 let rate = self.visit.client.console.history.read_rate(self.topic, name);
                 let lag = group.lag_records.get(self.topic.as_str()).copied().unwrap_or(0);
@@ -155,7 +161,7 @@ impl Drawing<'_> {
                 span.kind { "Dead letters" }
                 @if queue.dead > 0 { a href=(DeadLetters::address(topic.as_str(), group)) { (number(queue.dead)) " in the queue" } }
                 @for target in targets.iter().take(ITEMS_MAX) {
-                    span { (queue_link(target)) " " span.small { (number(target.open)) " waiting" } }
+                    span { (queue_link(target)) " " span.small { (number(target.due())) " waiting" } }
                 }
                 @if targets.len() > ITEMS_MAX { span.small { "and " (counted((targets.len() - ITEMS_MAX) as u64, "more queue")) } }
             }
