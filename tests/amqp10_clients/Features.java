@@ -18,6 +18,8 @@ import java.util.stream.IntStream;
 final class Features {
     private final JMSContext here = Nodes.connect(1);
     private final JMSContext there = Nodes.connect(2);
+    private final JMSContext unused = Nodes.connect(1);
+    private final long connectedAt = System.currentTimeMillis();
 
     public static void main(String[] arguments) throws Exception {
         Features features = new Features();
@@ -36,6 +38,7 @@ final class Features {
         features.aPolicyReplacesTheDefaultsAndAFullQueueFailsTheCommit();
         features.aReplyToARequesterThatHasLeftIsDropped();
         features.aBrowserGoesOnUnderANewLeader();
+        features.aConnectionMayBeUsedLongAfterItsLogin();
         features.here.close();
         features.there.close();
     }
@@ -264,5 +267,14 @@ final class Features {
             }
         }
         Nodes.expect(seen, sent);
+    }
+
+    /** Qpid opens a connection at its first use, which comes after the 10 seconds that a client has for its login. */
+    private void aConnectionMayBeUsedLongAfterItsLogin() throws InterruptedException {
+        Thread.sleep(Math.max(0, connectedAt + 11_000 - System.currentTimeMillis()));
+        Queue queue = here.createQueue("late");
+        unused.createProducer().send(queue, "first use");
+        unused.close();
+        Nodes.expect(drain(queue), List.of("first use"));
     }
 }

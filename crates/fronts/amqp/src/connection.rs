@@ -20,12 +20,12 @@ use highwater_service::messaging::Blocking;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::amqp10;
 use crate::dispatch::Dispatcher;
 use crate::front::Amqp;
-use crate::handshake::{Handshake, Opened, Version, agree_on_protocol};
+use crate::handshake::{Handshake, Opened, Version, agree_on_protocol, within};
 use crate::input::Input;
 use crate::limits::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT};
 use crate::outbox::Outbox;
@@ -81,7 +81,7 @@ struct Socket {
 /// Serves a connection until one side ends it.
 pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
     let Connection { mut stream, peer, local: local_address, guest, closing, .. } = connection;
-    let version = match opening(&closing, agree_on_protocol(&mut stream)).await {
+    let version = match opening(&closing, within(HANDSHAKE_TIMEOUT, agree_on_protocol(&mut stream))).await {
         Ok(version) => version,
         Err(end) => return front.log(peer, &end),
     };
@@ -95,7 +95,7 @@ pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
         Handshake { input, outbox, guest: &guest, address: peer, local_address, is_encrypted, has_certificate };
     // On the heap, so that an open connection does not keep the memory of its handshake.
     let handshake: BoxFuture<'_, _> = match version {
-        Version::Amqp091 => Box::pin(handshake.run()),
+        Version::Amqp091 => Box::pin(within(HANDSHAKE_TIMEOUT, handshake.run())),
         Version::Amqp10 { has_sasl } => Box::pin(handshake.run_amqp10(has_sasl)),
     };
     let Opened { terms, session, connection } = match opening(&closing, handshake).await {
@@ -134,12 +134,11 @@ pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
     }
 }
 
-/// Runs a step of the handshake, unless it takes too long or the node stops.
+/// Runs a step of the handshake, unless the node stops.
 async fn opening<T>(closing: &Shutdown, step: impl Future<Output = Result<T, End>>) -> Result<T, End> {
     tokio::select! {
         result = step => result,
         () = closing.requested() => Err(shutdown().into()),
-        () = sleep(HANDSHAKE_TIMEOUT) => Err(io::Error::other("the handshake timed out").into()),
     }
 }
 

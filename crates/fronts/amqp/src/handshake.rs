@@ -85,6 +85,11 @@ pub(crate) struct Handshake<'a> {
     pub(crate) has_certificate: bool,
 }
 
+/// Runs a step of the handshake, and ends the connection if it takes longer than the limit.
+pub(crate) async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, End>>) -> Result<T, End> {
+    timeout(limit, step).await.map_err(|_| io::Error::other("the handshake timed out"))?
+}
+
 /// Reads the first bytes of a connection. A client of another protocol is told which one this port speaks.
 pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<Version, End> {
     let mut header = [0; 8];

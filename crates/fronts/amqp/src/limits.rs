@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use highwater_routing::message::BODY_BYTES_MAX;
 
-/// The time that a client has from its first byte until its connection is open.
+/// The time that a client has from its first byte until its connection is open, or with AMQP 1.0 until it has logged in.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time that a client of AMQP 1.0 has after its login to open the connection. Qpid JMS logs in at once, but opens a
+/// connection only when the program first uses it.
+pub(crate) const FIRST_USE_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The size of a frame during the handshake, which leaves room for a large token.
 pub(crate) const HANDSHAKE_FRAME_BYTES_MAX: u32 = 64 << 10;
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use highwater_amqp_wire::amqp10::{FRAME_BYTES_MIN, Frame, Map, Open, PLAIN_HEADER, Performative, SASL_HEADER};
 use highwater_amqp_wire::{Code, Exception};
 use highwater_routing::amqp10::{Value, put_map};
@@ -16,10 +17,10 @@ use highwater_service::{RequestHead, Session};
 use highwater_types::NodeId;
 
 use crate::connection::End;
-use crate::handshake::{Handshake, Opened, Terms};
+use crate::handshake::{Handshake, Opened, Terms, within};
 use crate::limits::{
-    CHANNELS_MAX, FRAME_BYTES_MAX, HANDSHAKE_FRAME_BYTES_MAX, HEARTBEAT_SECONDS, IDLE_TIMEOUT_MS_MIN,
-    LINK_NAME_BYTES_MAX,
+    CHANNELS_MAX, FIRST_USE_TIMEOUT, FRAME_BYTES_MAX, HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, HEARTBEAT_SECONDS,
+    IDLE_TIMEOUT_MS_MIN, LINK_NAME_BYTES_MAX,
 };
 use crate::login;
 
@@ -36,11 +37,14 @@ impl Handshake<'_> {
     pub(crate) async fn run_amqp10(mut self, has_sasl: bool) -> Result<Opened, End> {
         // Before the connection is open, no error has a frame.
         let unannounced = |end| if let End::Failed(error) = end { End::Unannounced(error) } else { end };
-        let login = if has_sasl { self.log_in().await } else { self.enter_without_sasl().await };
-        let login = login.map_err(unannounced)?;
+        let logging_in = async { if has_sasl { self.log_in().await } else { self.enter_without_sasl().await } };
+        let login = within(HANDSHAKE_TIMEOUT, logging_in).await.map_err(unannounced)?;
+        if has_sasl {
+            within(FIRST_USE_TIMEOUT, self.expect_header()).await.map_err(unannounced)?;
+        }
         self.outbox.add(|frames| frames.header(PLAIN_HEADER));
-        let opened = match self.next_performative().await {
-            Ok(Performative::Open(open)) => self.open(&open, login).await.map_err(End::from),
+        let opened = match within(FIRST_USE_TIMEOUT, self.next_performative()).await {
+            Ok(Performative::Open(open)) => within(HANDSHAKE_TIMEOUT, self.open(&open, login).err_into()).await,
             Ok(_) => Err(Exception::new(Code::CommandInvalid, "expected 'open'").into()),
             Err(end) => Err(end),
         };
@@ -68,10 +72,14 @@ impl Handshake<'_> {
             Err(error) if error.code == Code::AccessRefused => 1,
             Err(_) => 4,
         }));
-        let login = login?;
+        Ok(login?)
+    }
+
+    /// Reads the header that follows the login by SASL.
+    async fn expect_header(&mut self) -> Result<(), End> {
         loop {
             match self.input.next(|rest| Ok(rest.split_off(..PLAIN_HEADER.len())))? {
-                Some(header) if header == PLAIN_HEADER => return Ok(login),
+                Some(header) if header == PLAIN_HEADER => return Ok(()),
                 Some(_) => return Err(Exception::new(Code::FrameError, "expected the header of AMQP 1.0").into()),
                 None => self.input.fill().await?,
             }
