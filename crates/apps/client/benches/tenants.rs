@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `behind` | messages of one tenant (1000000) | the place among the deliveries of another tenant's only message |
 //! | `runs` | tenants, whose messages follow each other (100000; 0 for none) | the rate of a million messages, and the server's memory |
-//! | `mixed` | the same, with the tenants in random order | the same |
+//! | `mixed` | the same, with the messages of each tenant spread over the log | the same |
 //! | `rate` | seconds (30) | how closely 20 workers follow a rate of 100/s; kill a node meanwhile |
 
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark prints figures")]
