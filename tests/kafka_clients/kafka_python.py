@@ -20,6 +20,7 @@ from common import (
     step,
     wait_for,
 )
+from decoder_lock import lock_decoders
 
 PARTITIONS = 4
 SERVERS = BOOTSTRAP.split(",")
@@ -283,6 +284,7 @@ def session():
     admin.delete_topics(["orders"])
 
 
+lock_decoders()
 if SESSION:
     session()
     raise SystemExit

@@ -10,6 +10,8 @@ from typing import Any
 import confluent_kafka
 import kafka
 
+from decoder_lock import lock_decoders
+
 
 def with_librdkafka(settings: dict[str, Any], starts: dict[str, int]) -> Iterator[tuple[str, int]]:
     """Yield the topic and the offset of each record."""
@@ -47,6 +49,7 @@ def read(job: dict[str, Any]) -> None:
         os.write(sys.stdout.fileno(), f"{job['name']} {topic} {offset}\n".encode())
 
 
+lock_decoders()
 for one in json.loads(sys.argv[3]):
     threading.Thread(target=read, args=[one], daemon=True).start()
 threading.Event().wait()
