@@ -94,7 +94,7 @@ def test_an_import_into_an_open_cluster_brings_users_with_all_that_limits_them(s
 @pytest.mark.parametrize("is_from_an_earlier_release", [False, True])
 def test_tags_decide_about_the_api_and_policies(cluster, is_from_an_earlier_release):
     user = unique()
-    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": ""})
+    assert manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": ""}) == (201, None)
     patterns = {"configure": ".*", "write": "", "read": ""}
     if is_from_an_earlier_release:
         for rule in ("describe topic:amq..", "create topic:/*", "delete topic:/*", "alter-configs topic:/*"):
