@@ -72,7 +72,8 @@ impl World {
 
     /// Checks that a message may be leased now.
     fn check_lease(&self, at: Offset) {
-        let (message, queue) = (self.message(at), self.leader.queue());
+        let message = self.message(at);
+        let queue = self.leader.queue();
         assert!(!self.confirmed.contains(&at), "{at} was acked");
         assert!(!is_unreadable(message), "{at} is unreadable");
         assert!(!queue.is_done(at) && !queue.entry(at).is_some_and(Entry::is_dead));
