@@ -1,8 +1,6 @@
 """Users with access keys, for the tests of clusters that need a login."""
 
-import base64
 import json
-import urllib.error
 from typing import Any
 
 from nodes import Nodes, until
@@ -16,18 +14,7 @@ def require_logins(nodes: Nodes) -> Nodes:
     nodes.command("topic create audit --partitions 1")
     [admin] = nodes.rows("user create admin")
     nodes.environment = {"HIGHWATER_USER": "admin", "HIGHWATER_PASSWORD": admin["password"]}
-    until("all nodes know the administrator", lambda: all(_knows(nodes, it, admin["password"]) for it in nodes.ids))
     return nodes
-
-
-def _knows(nodes: Nodes, node: int, password: str) -> bool:
-    """Return whether a node knows `admin`. Until then, a client with that name is a guest there."""
-    login = base64.b64encode(f"admin:{password}".encode()).decode()
-    try:
-        answer = nodes.http("/api/whoami", headers={"Authorization": f"Basic {login}"}, node=node)
-    except urllib.error.HTTPError:
-        return False
-    return bool(json.loads(answer)["name"] == "admin")
 
 
 def audited(nodes: Nodes, **fields: str) -> list[Any]:

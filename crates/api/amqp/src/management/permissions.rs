@@ -95,7 +95,6 @@ impl AmqpService {
         }
         // Last, so that a right which stays is never missing in between.
         self.remove_access_rules(outdated.into_iter().collect()).await?;
-        self.controller.until_applied_everywhere().await;
         Ok(is_new)
     }
 
@@ -110,15 +109,13 @@ impl AmqpService {
             return Err(unknown(format!("no permissions of user '{}' in vhost '{}'", scope.user, scope.vhost)));
         }
         self.remove_access_rules(stored.into_iter().flat_map(|it| it.rules).collect()).await?;
-        self.controller.until_applied_everywhere().await;
         Ok(())
     }
 
     pub async fn change_account(&self, command: AccountCommand) -> Result<()> {
         // A controller of an earlier release could not decode the command.
         self.require(FeatureLevel::PERMISSIONS, "a topic permission or a limit")?;
-        self.controller.submit(Command::Account(command)).await?;
-        self.controller.until_applied_everywhere().await;
+        self.change_access(Command::Account(command)).await?;
         Ok(())
     }
 }

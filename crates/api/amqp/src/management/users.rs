@@ -114,17 +114,15 @@ impl AmqpService {
             self.add_rules(monitoring_rules().into()).await?;
         }
         if roles != known.as_ref().map_or(&[][..], |user| &user.roles) {
-            self.controller.submit(Command::SetRoles { name, roles }).await?;
+            self.change_access(Command::SetRoles { name, roles }).await?;
         }
-        // RabbitMQ's tools go on at once, at any node.
-        self.controller.until_applied_everywhere().await;
         Ok(known.is_none())
     }
 
     async fn update_user(&self, user: &User, password: Option<Password>, is_admin: bool) -> Result<()> {
         password.as_ref().map(Password::check).transpose()?;
         if user.is_admin != is_admin {
-            self.controller.submit(Command::SetAdmin { name: user.name.clone(), is_admin }).await?;
+            self.change_access(Command::SetAdmin { name: user.name.clone(), is_admin }).await?;
         }
         // Tools repeat the password with every change, and a new one would end the user's connections.
         if let Some(password) = password
@@ -139,10 +137,9 @@ impl AmqpService {
     pub async fn remove_user_with_rules(&self, name: &str) -> Result<()> {
         check_not_any(name)?;
         self.router.image().user(name).ok_or_else(|| no_user(name))?;
-        self.controller.submit(Command::RemoveUser { name: name.to_owned() }).await?;
+        self.change_access(Command::RemoveUser { name: name.to_owned() }).await?;
         self.remove_access_rules(self.rules(&RuleFilter { user: Some(name.to_owned()), ..RuleFilter::default() }))
             .await?;
-        self.controller.until_applied_everywhere().await;
         Ok(())
     }
 }

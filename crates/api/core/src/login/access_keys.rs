@@ -30,10 +30,7 @@ impl Service {
     async fn change_access_keys(&self, command: Command) -> Result<()> {
         // An older controller cannot read the command.
         self.require(FeatureLevel::ELEVEN, "an access key")?;
-        self.controller.submit(command).await?;
-        // Amazon's SDKs do not repeat a request whose key a node does not know yet.
-        self.controller.until_applied_everywhere().await;
-        Ok(())
+        self.change_access(command).await
     }
 
     /// Lists the access keys, sorted by name.

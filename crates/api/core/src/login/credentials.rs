@@ -66,7 +66,7 @@ impl Service {
         let user =
             user.ok_or_else(|| ApiError::invalid(format!("user '{name}' has no password for this mechanism")))?;
         if Mechanism::ALL.iter().all(|other| *other == mechanism || verifier_of(user, *other).iterations == 0) {
-            self.controller.submit(Command::RemoveUser { name: name.to_owned() }).await?;
+            self.change_access(Command::RemoveUser { name: name.to_owned() }).await?;
             return Ok(());
         }
         self.change_user(name, mechanism, Verifier::default()).await
@@ -82,7 +82,7 @@ impl Service {
             Mechanism::Sha256 => user.sha256 = verifier,
             Mechanism::Sha512 => user.sha512 = verifier,
         }
-        self.controller.submit(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
+        self.change_access(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
         if mode == SetUserMode::CreateOrdinary && !self.router.image().has_admin() && !self.needs_login() {
             tracing::info!(
                 user = name,

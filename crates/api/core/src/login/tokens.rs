@@ -100,13 +100,13 @@ impl Service {
         let secret = new_secret();
         let expires_at = self.expiry("token", lifetime_ms)?;
         let token = Token { name, user, digest: Bytes::copy_from_slice(&digest(&secret)), expires_at };
-        self.controller.submit(Command::CreateToken(token)).await?;
+        self.change_access(Command::CreateToken(token)).await?;
         Ok(v1::CreateTokenResponse { secret })
     }
 
     /// Withdraws a token.
     pub async fn delete_token(&self, request: v1::DeleteTokenRequest) -> Result<v1::DeleteTokenResponse> {
-        self.controller.submit(Command::RemoveToken { name: request.name }).await?;
+        self.change_access(Command::RemoveToken { name: request.name }).await?;
         Ok(v1::DeleteTokenResponse {})
     }
 

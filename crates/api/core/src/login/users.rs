@@ -11,6 +11,14 @@ use crate::Service;
 use crate::error::{ApiError, Result};
 
 impl Service {
+    /// Changes users, their keys or their rights, and waits until the change holds at every node. A client goes on at once at
+    /// any node, and does not repeat a request that was refused for its login or its rights.
+    pub async fn change_access(&self, command: Command) -> Result<()> {
+        self.controller.submit(command).await?;
+        self.controller.until_applied_everywhere().await;
+        Ok(())
+    }
+
     pub async fn create_user(&self, request: v1::CreateUserRequest) -> Result<v1::CreateUserResponse> {
         self.set_user(request.name, Password::Plain(request.password), request.admin, SetUserMode::Create).await?;
         Ok(v1::CreateUserResponse {})
@@ -24,12 +32,12 @@ impl Service {
 
     /// Gives a user these roles, and no others.
     pub async fn set_roles(&self, request: v1::SetRolesRequest) -> Result<v1::SetRolesResponse> {
-        self.controller.submit(Command::SetRoles { name: request.name, roles: request.roles }).await?;
+        self.change_access(Command::SetRoles { name: request.name, roles: request.roles }).await?;
         Ok(v1::SetRolesResponse {})
     }
 
     pub async fn delete_user(&self, request: v1::DeleteUserRequest) -> Result<v1::DeleteUserResponse> {
-        self.controller.submit(Command::RemoveUser { name: request.name }).await?;
+        self.change_access(Command::RemoveUser { name: request.name }).await?;
         Ok(v1::DeleteUserResponse {})
     }
 
@@ -68,7 +76,7 @@ impl Service {
         let user = made.await.map_err(|_| ApiError::shutting_down())?;
         drop(turn);
         let password_id = user.password_id;
-        self.controller.submit(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
+        self.change_access(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
         Ok(password_id)
     }
 }

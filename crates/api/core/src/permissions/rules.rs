@@ -52,14 +52,14 @@ impl Service {
     /// Adds rules. If one of them is invalid, none is added.
     pub async fn add_rules(&self, rules: Vec<AccessRule>) -> Result<()> {
         if !rules.is_empty() {
-            self.controller.submit(Command::AddRules { rules }).await?;
+            self.change_access(Command::AddRules { rules }).await?;
         }
         Ok(())
     }
 
     pub async fn remove_access_rules(&self, rules: Vec<AccessRule>) -> Result<()> {
         if !rules.is_empty() {
-            self.controller.submit(Command::RemoveRules { rules }).await?;
+            self.change_access(Command::RemoveRules { rules }).await?;
         }
         Ok(())
     }

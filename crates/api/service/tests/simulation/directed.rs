@@ -1,6 +1,7 @@
 //! Schedules that each aim at one bug. World, network and invariants are the same as in the random runs, but every step
 //! is chosen. They must pass without the bug.
 
+mod access;
 mod calls;
 mod clocks;
 pub mod gaps;
