@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::forecast::Forecast;
-use super::history::{MINUTE, POINTS, Period, Point, Series};
+use super::history::{MINUTE, POINTS, Period, Point, Points, Series};
 use super::page::Visit;
 use super::widgets::number;
 
@@ -73,6 +73,8 @@ fn mean(values: impl Iterator<Item = f32>) -> f32 {
 struct Curve {
     period: Period,
     points: [Point; POINTS],
+    /// The sum in the last ten minutes, whatever the period.
+    recent: Points,
     peak: f32,
     /// The name of the row with the peak, which for a sum over a long period is a lower bound.
     peak_name: &'static str,
@@ -83,20 +85,20 @@ impl Curve {
         let history = &visit.client.console.history;
         let period = period_of(visit);
         let points = history.curve(period, series);
+        let recent = if period == Period::TenMinutes { points.map(|point| point.mean) } else { history.sum(series) };
         // The shortest period has the exact peak of its part of the time.
-        let peak = points.iter().map(|point| point.peak).chain(history.sum(series)).fold(f32::NAN, f32::max);
+        let peak = points.iter().map(|point| point.peak).chain(recent).fold(f32::NAN, f32::max);
         let is_exact = period == Period::TenMinutes || series.len() <= 1;
-        Self { period, points, peak, peak_name: if is_exact { "Peak" } else { "Peak at least" } }
+        Self { period, points, recent, peak, peak_name: if is_exact { "Peak" } else { "Peak at least" } }
     }
 }
 
 /// Shows a rate.
 pub(super) fn rate_chart(visit: &Visit, title: &str, series: &[Series]) -> Markup {
     let curve = Curve::of(visit, series);
-    let recent = visit.client.console.history.sum(series);
     let rows = [
-        ("Now".to_owned(), recent[POINTS - 1]),
-        ("1 min".to_owned(), mean(recent.into_iter().skip(POINTS - MINUTE))),
+        ("Now".to_owned(), curve.recent[POINTS - 1]),
+        ("1 min".to_owned(), mean(curve.recent.into_iter().skip(POINTS - MINUTE))),
         (words(curve.period).short.to_owned(), mean(curve.points.iter().map(|point| point.mean))),
         (curve.peak_name.to_owned(), curve.peak),
     ];
@@ -105,27 +107,23 @@ pub(super) fn rate_chart(visit: &Visit, title: &str, series: &[Series]) -> Marku
 
 /// Shows a number of messages that is `now` at the moment, and when it will be zero.
 pub(super) fn backlog_chart(visit: &Visit, title: &str, series: &[Series], now: u64) -> Markup {
-    let forecast = Forecast::of(&visit.client.console.history.sum(series), now);
-    count_chart(visit, title, Some(forecast), series, now)
+    let curve = Curve::of(visit, series);
+    count_figure(title, Some(Forecast::of(&curve.recent, now)), &curve, now)
 }
 
-/// Shows a number of messages. Those that no worker is meant to drain have no forecast.
-pub(super) fn count_chart(
-    visit: &Visit,
-    title: &str,
-    forecast: Option<Forecast>,
-    series: &[Series],
-    now: u64,
-) -> Markup {
-    let curve = Curve::of(visit, series);
-    let recent = visit.client.console.history.sum(series);
+/// Shows a number of messages that no worker is meant to drain, so it has no forecast.
+pub(super) fn count_chart(visit: &Visit, title: &str, series: &[Series], now: u64) -> Markup {
+    count_figure(title, None, &Curve::of(visit, series), now)
+}
+
+fn count_figure(title: &str, forecast: Option<Forecast>, curve: &Curve, now: u64) -> Markup {
     let rows = [
         ("Now".to_owned(), number(now)),
-        ("1 min ago".to_owned(), count_text(recent[POINTS - 1 - MINUTE])),
+        ("1 min ago".to_owned(), count_text(curve.recent[POINTS - 1 - MINUTE])),
         (format!("{} ago", words(curve.period).short), count_text(curve.points[0].mean)),
         (curve.peak_name.to_owned(), number(rounded(curve.peak).max(now))),
     ];
-    figure(title, forecast, &curve, rows)
+    figure(title, forecast, curve, rows)
 }
 
 /// Returns the top of the vertical axis: the least round number that is not below the peak, and whose half is whole.
@@ -154,7 +152,8 @@ fn pieces(values: impl Iterator<Item = f32>, top: u64) -> Vec<Piece> {
     let places: Vec<(usize, f32)> = values.map(|value| HEIGHT - HEIGHT * value / top as f32).enumerate().collect();
     let mut pieces = Vec::new();
     for run in places.split(|(_, y)| y.is_nan()) {
-        let (Some((start, first)), Some((last_place, last))) = (run.first(), run.last()) else { continue };
+        let Some((start, first)) = run.first() else { continue };
+        let Some((last_place, last)) = run.last() else { continue };
         let end = last_place + 1;
         // A point stands in the middle of its time, and the line reaches the ends, so that a single point is seen too.
         let middles: String = run.iter().map(|(x, y)| format!("{x}.5,{y:.1} ")).collect();

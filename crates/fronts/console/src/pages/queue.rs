@@ -153,8 +153,8 @@ impl Queue {
         let backlog = series(Measure::Backlog);
         let now = counts.due + counts.leased;
         let (waiting, backlog) = match setup.role {
-            QueueRole::DeadLetters => (0, count_chart(visit, "Dead letters", None, &backlog, now)),
-            QueueRole::Retry => (counts.due, count_chart(visit, "Backlog", None, &backlog, now)),
+            QueueRole::DeadLetters => (0, count_chart(visit, "Dead letters", &backlog, now)),
+            QueueRole::Retry => (counts.due, count_chart(visit, "Backlog", &backlog, now)),
             QueueRole::Unspecified => (counts.due, backlog_chart(visit, "Backlog", &backlog, now)),
         };
         Ok(html! {
