@@ -7,6 +7,7 @@ mod chaos;
 mod cluster;
 mod deferred_sync;
 mod full_filesystem;
+mod old_metadata;
 mod power_loss;
 mod queue_reports;
 mod recover;

@@ -6,6 +6,7 @@
 use std::pin::Pin;
 
 use futures_util::future::{Either, select};
+use highwater_broker::peer::Contact;
 use highwater_types::ErrorCode;
 
 use crate::login::Login;
@@ -62,9 +63,13 @@ impl Service {
 
     fn isolated(&self) -> ApiError {
         let node = self.router.node();
-        let message = format!(
-            "node {node} is cut off from a majority of its cluster; use another node, or start the nodes that are down"
-        );
+        let message = if self.peers.contact() == Contact::Returning {
+            format!("node {node} lacks the current metadata; use another node, and check its disk if this lasts")
+        } else {
+            format!(
+                "node {node} is cut off from a majority of its cluster; use another node, or start the nodes that are down"
+            )
+        };
         ApiError::new(ErrorCode::LeaderUnavailable, message)
     }
 }

@@ -11,7 +11,7 @@ use highwater_api_core::service::{Shared, SharedRef};
 use highwater_api_core::{Service, audit, traces};
 use highwater_api_queues::QueueSource;
 use highwater_broker::node::Node;
-use highwater_net::{Port, Stream};
+use highwater_net::{Gate, Port, Stream};
 
 use crate::front::{Protocol, Throttling};
 use crate::metrics::{GroupSource, LinkSource, NodeSource, ScrubSource, Source, Sources};
@@ -39,6 +39,7 @@ struct State {
     shared: RwLock<Option<SharedRef>>,
     metrics: Sources,
     proxies: TrustedProxies,
+    gate: Gate,
 }
 
 /// The service while its node runs.
@@ -49,6 +50,11 @@ impl Host {
     /// Creates the service of a server that may be behind these proxies.
     pub fn new(proxies: TrustedProxies) -> Self {
         Self(Arc::new(State { proxies, ..State::default() }))
+    }
+
+    /// Returns the gate of the clients' connections, which the node keeps open.
+    pub fn gate(&self) -> Gate {
+        self.0.gate.clone()
     }
 
     /// Begins to serve from a node that is ready.

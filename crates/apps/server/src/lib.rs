@@ -129,7 +129,7 @@ impl Server {
             .map_err(|source| BindError { key: "cluster.listen".to_owned(), address: config.cluster.listen, source })?
             .with_places(connections.nodes.clone())
             .with_tls(tls.clone());
-        let options = adjust(NodeOptions { tier, ..node_options(&config, &ports.addresses, peers) });
+        let options = adjust(NodeOptions { tier, gate: host.gate(), ..node_options(&config, &ports.addresses, peers) });
         if let Some(tier) = &options.tier {
             host.add_metrics(Arc::new(BucketSource(tier.clone())));
         }

@@ -170,7 +170,8 @@ impl Listener {
             }
             Socket::Tunnels(tunnels) => match tunnels.recv().await {
                 Some(tunnel) => {
-                    Ok(Some(self.entrance.admit_unlimited(Stream::tunnel(tunnel), host.tunnel_guest(protocol))))
+                    let stream = Stream::tunnel(tunnel).behind(host.gate());
+                    Ok(Some(self.entrance.admit_unlimited(stream, host.tunnel_guest(protocol))))
                 }
                 None => std::future::pending().await,
             },
@@ -214,7 +215,7 @@ impl Entrance {
             let expulsion = host.expect_login(&guest);
             let registration = host.register(&guest, &stream, peer);
             let connection = Connection {
-                stream: stream.taking_turns(),
+                stream: stream.taking_turns().behind(host.gate()),
                 peer: Some(peer),
                 local,
                 guest,

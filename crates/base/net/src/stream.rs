@@ -13,6 +13,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::{client, server};
 
 use crate::certificate::Certificate;
+use crate::gate::Gate;
 use crate::subject;
 use crate::turns::Turns;
 
@@ -22,6 +23,7 @@ pub struct Stream {
     inner: Either<TcpStream, Box<dyn Duplex>>,
     turns: Turns,
     traffic: Arc<Traffic>,
+    gate: Option<Gate>,
     is_encrypted: bool,
     has_certificate: bool,
     certificate_name: Option<Arc<str>>,
@@ -43,7 +45,7 @@ impl Traffic {
 
 /// The receiving half of a connection.
 #[derive(Debug)]
-pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>, Arc<Traffic>);
+pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>, Arc<Traffic>, Option<Gate>);
 
 /// The sending half of a connection.
 #[derive(Debug)]
@@ -77,7 +79,7 @@ impl Stream {
 
     fn new(inner: Either<TcpStream, Box<dyn Duplex>>) -> Self {
         let (turns, traffic) = Default::default();
-        Self { inner, turns, traffic, is_encrypted: false, has_certificate: false, certificate_name: None }
+        Self { inner, turns, traffic, gate: None, is_encrypted: false, has_certificate: false, certificate_name: None }
     }
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {
@@ -97,6 +99,12 @@ impl Stream {
     #[must_use]
     pub fn taking_turns(self) -> Self {
         Self { turns: Turns::LIMITED, ..self }
+    }
+
+    /// Reads nothing while a gate is closed.
+    #[must_use]
+    pub fn behind(self, gate: Gate) -> Self {
+        Self { gate: Some(gate), ..self }
     }
 
     /// Returns the counts of its bytes, which go on counting after it is split.
@@ -131,7 +139,7 @@ impl Stream {
                 (Either::Other(receiving), Either::Other(sending))
             }
         };
-        (ReadHalf(receiving, Arc::clone(&self.traffic)), WriteHalf(sending, self.turns, self.traffic))
+        (ReadHalf(receiving, Arc::clone(&self.traffic), self.gate), WriteHalf(sending, self.turns, self.traffic))
     }
 }
 
@@ -170,13 +178,16 @@ impl<P: AsyncWrite + Unpin, T: AsyncWrite + Unpin> Either<P, T> {
 }
 
 macro_rules! reads {
-    ($Type:ty, $field:tt, $traffic:tt) => {
+    ($Type:ty, $field:tt, $traffic:tt, $gate:tt) => {
         impl AsyncRead for $Type {
             fn poll_read(
                 mut self: Pin<&mut Self>,
                 context: &mut Context<'_>,
                 buffer: &mut ReadBuf<'_>,
             ) -> Poll<io::Result<()>> {
+                if let Some(gate) = &self.$gate {
+                    ready!(gate.poll_open(context));
+                }
                 let before = buffer.filled().len();
                 ready!(self.$field.read(context, buffer))?;
                 self.$traffic.received.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
@@ -222,7 +233,7 @@ macro_rules! writes {
     };
 }
 
-reads!(Stream, inner, traffic);
+reads!(Stream, inner, traffic, gate);
 writes!(Stream, inner, turns, traffic);
-reads!(ReadHalf, 0, 1);
+reads!(ReadHalf, 0, 1, 2);
 writes!(WriteHalf, 0, 1, 2);

@@ -107,6 +107,7 @@ pub struct Node {
     /// Answers other nodes as long as this node holds it.
     _requests: Arc<PeerRequestHandler>,
     peers: Peers,
+    contact: contact::NodeContact,
     network: PeerNetwork,
     /// The task that accepts links from other nodes.
     listening: Shutdown,
@@ -123,8 +124,6 @@ pub struct Node {
     failures: Failures,
     /// The tasks of the node, which end before its partitions are closed.
     tasks: Shutdown,
-    /// Set once the cluster has accepted the node.
-    is_ready: watch::Sender<bool>,
     grace: Duration,
 }
 
@@ -136,7 +135,7 @@ impl Node {
     /// The [`NodeFailure`] that happened instead.
     pub fn until_ready(&self) -> BoxFuture<'_, Result<(), NodeFailure>> {
         Box::pin(async move {
-            let mut is_ready = self.is_ready.subscribe();
+            let mut is_ready = self.contact.is_ready.subscribe();
             tokio::select! {
                 biased;
                 failure = self.failures.first() => Err(failure),

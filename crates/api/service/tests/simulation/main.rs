@@ -135,6 +135,17 @@ fn a_leader_hands_over_when_a_move_takes_its_replica() {
 }
 
 #[test]
+fn a_replica_that_was_away_deletes_nothing_by_the_old_settings() {
+    run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::old_metadata::retention_is_raised, 4);
+    run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::old_metadata::compaction_is_turned_off, 4);
+}
+
+#[test]
+fn a_node_that_applies_no_metadata_refuses_clients() {
+    run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::old_metadata::disk_takes_no_metadata, 1);
+}
+
+#[test]
 fn the_autopilot_relieves_a_full_disk() {
     run_seeds(Plan { nodes: 5, ..THREE }, directed::moves::off_a_full_disk, 2);
 }

@@ -1,11 +1,13 @@
 //! Waits until the other nodes have applied the metadata of this one, so that a client can rely on a change at any node.
 //!
 //! A node that does not answer is awaited until it is fenced, and has been silent for so long that it is down or refuses its
-//! clients. In both cases it gets the current metadata before it serves again.
+//! clients. In both cases it gets the current metadata before it serves again, and so does a node that was frozen.
 //!
 //! Bounded: a node that sends heartbeats but applies nothing delays changes once, and then only briefly until it has caught up.
+//! It refuses its clients before that first wait ends.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -27,9 +29,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The time after which a node answers with an earlier revision.
 const ANSWER_AFTER: Duration = Duration::from_secs(1);
 
-/// What the other nodes are known to have applied.
 #[derive(Debug, Default)]
-pub(super) struct Applied(Mutex<BTreeMap<NodeId, Progress>>);
+pub(super) struct Applied {
+    /// What the other nodes are known to have applied.
+    by_others: Mutex<BTreeMap<NodeId, Progress>>,
+    /// The highest revision that they have waited for at this node.
+    awaited_here: AtomicU64,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
@@ -39,7 +45,7 @@ struct Progress {
 
 impl Applied {
     fn with<T>(&self, node: NodeId, action: impl FnOnce(&mut Progress) -> T) -> T {
-        action(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
+        action(self.by_others.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
     }
 }
 
@@ -69,7 +75,7 @@ impl ControllerHandle {
             () = self.ask_until_applied(node, revision) => {}
             () = sleep(if known.is_stuck { PAUSE } else { WAIT_MAX }) => {
                 if !self.applied.with(node, |known| std::mem::replace(&mut known.is_stuck, true)) {
-                    tracing::warn!(%node, "a node does not apply new metadata and may use old bindings; check its disk");
+                    tracing::warn!(%node, "a node does not apply new metadata; check its disk");
                 }
             }
         }
@@ -95,8 +101,19 @@ impl ControllerHandle {
         }
     }
 
+    /// Returns the highest revision that another node has waited for at this one.
+    pub(crate) fn awaited_revision(&self) -> u64 {
+        self.applied.awaited_here.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether this node has not applied a revision.
+    pub(crate) fn lacks(&self, revision: u64) -> bool {
+        revision_of(&self.image.borrow()) < revision
+    }
+
     /// Answers another node when this one has applied a revision.
     pub(crate) async fn answer_await(&self, asked: AwaitRevision) -> Answer {
+        self.applied.awaited_here.fetch_max(asked.revision, Ordering::Relaxed);
         let _late = timeout(ANSWER_AFTER, self.wait_for_image(asked.revision)).await;
         Answer::RevisionApplied(RevisionApplied { revision: revision_of(&self.image.borrow()) })
     }

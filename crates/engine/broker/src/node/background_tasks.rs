@@ -13,7 +13,7 @@ use super::local_replicas::Counts;
 use super::metadata::Metadata;
 use super::partition_lifecycle::{maintain_metadata, share_checkpoints};
 use super::supervise::NodeFailure;
-use super::{Node, address_book, compaction, contact, disk_watch, journal, membership};
+use super::{Node, address_book, compaction, disk_watch, journal, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
 use crate::partition::{ConsumerQuery, lift_overdue_seals};
@@ -47,9 +47,8 @@ impl Node {
         let membership =
             membership::watch(node, images.clone(), self.peers.clone(), failures.clone(), tasks.requested());
         failures.spawn_vital(tasks, "membership", membership);
-        let (replicas, is_ready) = (self.replicas.clone(), self.is_ready.subscribe());
         let contact =
-            contact::watch(self.router.clone(), replicas, Arc::clone(&self.metadata), self.peers.clone(), is_ready);
+            self.contact.clone().watch(self.router.clone(), self.replicas.clone(), Arc::clone(&self.metadata));
         failures.spawn_background(tasks, "contact", contact);
         failures.spawn_vital(tasks, "moves", self.cluster_description.follow_moves(images.clone(), tasks.requested()));
         let shares = DiskShares { router: self.router.clone(), description: self.cluster_description.clone() };
@@ -71,8 +70,13 @@ impl Node {
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);
-        let compaction =
-            compaction::run(self.router.clone(), self.cluster_description.clone(), failures.clone(), maintenance_pause);
+        let compaction = compaction::run(
+            self.router.clone(),
+            self.contact.clone(),
+            self.cluster_description.clone(),
+            failures.clone(),
+            maintenance_pause,
+        );
         failures.spawn_background(tasks, "compaction", compaction);
         let consumers = self.cluster_description.clone().answer_consumer_queries(queries);
         failures.spawn_background(tasks, "slowest consumers", consumers);
@@ -80,6 +84,7 @@ impl Node {
         failures.spawn_background(tasks, "seals", seals);
         let offload = super::offload::run(
             self.router.clone(),
+            self.contact.clone(),
             self.partitions.tier().cloned(),
             failures.clone(),
             maintenance_pause,
@@ -111,7 +116,7 @@ impl Node {
     fn join_cluster(&self, clock: Clock) -> impl Future<Output = ()> + Send + 'static {
         let (metadata, local, partitions) =
             (Arc::clone(&self.metadata), Arc::clone(&self.local), Arc::clone(&self.partitions));
-        let (failures, is_ready, stop) = (self.failures.clone(), self.is_ready.clone(), self.tasks.requested());
+        let (failures, is_ready, stop) = (self.failures.clone(), self.contact.is_ready.clone(), self.tasks.requested());
         let identity = self.identity;
         async move {
             tokio::pin!(stop);

@@ -9,6 +9,7 @@ use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, ReadError};
 use highwater_types::{Offset, TopicId, TopicPartition};
 
+use super::contact::NodeContact;
 use super::supervise::Failures;
 use super::topic_selection::TopicSelection;
 use crate::cluster_description::ClusterDescription;
@@ -16,12 +17,21 @@ use crate::partition::PartitionHandle;
 use crate::router::{Held, Router};
 
 /// Runs a round after each pause, and at once after a round that had work.
-pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: Failures, pause: Duration) {
+pub(super) async fn run(
+    router: Router,
+    contact: NodeContact,
+    cluster: ClusterDescription,
+    failures: Failures,
+    pause: Duration,
+) {
     let mut topics = TopicSelection::default();
     loop {
         let (mut has_worked, mut result) = (false, Ok(()));
         let compacted = topics.of(&router.image(), |settings| settings.compaction().is_some());
         for (id, handle) in open_partitions_of(&router, compacted) {
+            if !contact.has_current_metadata() {
+                break;
+            }
             let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
             let Some(policy) = policy else { continue };
             match handle.scope().run(compact(&cluster, id, &handle, policy)).await {

@@ -14,6 +14,7 @@ use highwater_types::{TopicId, TopicPartition};
 use tokio::sync::Semaphore;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::contact::NodeContact;
 use super::supervise::Failures;
 use super::topic_selection::TopicSelection;
 use crate::pace::{Pace, VISITS_PER_CHECK};
@@ -67,7 +68,14 @@ struct Request {
 }
 
 /// Runs a round for each partition after each pause or interval of the bucket, and again at once while it has more to do.
-pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, pause: Duration, urgency: Urgency) {
+pub(super) async fn run(
+    router: Router,
+    contact: NodeContact,
+    tier: Option<Tier>,
+    failures: Failures,
+    pause: Duration,
+    urgency: Urgency,
+) {
     if tier.is_none() {
         let mut tiered = TopicSelection::default();
         router.until(|image| !tiered.of(image, |settings| settings.tiering().is_some()).is_empty()).await;
@@ -80,7 +88,7 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
     let (mut rounds, mut expiries) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut topics, mut pace) = (TopicSelection::default(), Pace::default());
     let work = async |id, mut turn: Turn, scope| {
-        let result = router.scope_of(id).run(round(&router, id, &memory, &mut turn.progress, scope)).await;
+        let result = router.scope_of(id).run(round(&router, &contact, id, &memory, &mut turn.progress, scope)).await;
         (id, turn, result.unwrap_or(Ok(false)))
     };
     loop {
@@ -134,14 +142,16 @@ fn with_work(router: &Router, topics: &BTreeSet<TopicId>) -> BTreeSet<TopicParti
 
 async fn round(
     router: &Router,
+    contact: &NodeContact,
     id: TopicPartition,
     memory: &Semaphore,
     progress: &mut Progress,
     scope: Scope,
 ) -> Result<bool, OffloadError> {
+    let may_delete = contact.has_current_metadata();
     let image = router.image();
     let Some((topic, handle)) = image.topic_by_id(id.topic).zip(router.open_partition(id)) else { return Ok(false) };
-    let given = Offload { settings: &topic.settings, metadata: image.revision(), memory, progress };
+    let given = Offload { settings: &topic.settings, metadata: image.revision(), may_delete, memory, progress };
     match scope {
         Scope::Everything => handle.offload(given).await,
         Scope::Retention => handle.apply_tiered_retention(given).await,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_metadata::Policy;
+use highwater_net::Gate;
 use highwater_storage::disk::{Disk, os::OsDisk};
 use highwater_storage::{PoolOptions, SyncFilesystem};
 
@@ -24,6 +25,8 @@ pub struct NodeOptions {
     pub cluster: ClusterOptions,
     /// The network to and from other nodes.
     pub network: NodeNetwork,
+    /// The gate of the clients' connections. The node keeps it open, except after a freeze.
+    pub gate: Gate,
     /// The operator's settings about topics.
     pub policy: Policy,
     /// The free bytes below which records are refused. `None`: 5% of the filesystem, at least 1 GiB.
@@ -62,6 +65,7 @@ impl NodeOptions {
             address: address.into(),
             cluster: ClusterOptions::default(),
             network: NodeNetwork::none(),
+            gate: Gate::default(),
             policy: Policy::default(),
             free_bytes_min: None,
             sync_filesystem: SyncFilesystem::Auto,

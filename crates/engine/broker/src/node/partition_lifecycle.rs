@@ -16,6 +16,7 @@ use highwater_types::{EntryId, NodeId, Offset, TopicPartition};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
+use super::contact::NodeContact;
 use super::error::GroupName;
 use super::idle_partitions::{Maintained, Place};
 use super::partitions::{SettledMark, Withdrawals};
@@ -43,9 +44,11 @@ pub(super) trait OpenGroup: Send + Sync + 'static {
     fn bootstrap(&self, voters: &[NodeId]) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
     /// Does the regular maintenance, by the settings of its topic; `None` if the topic does not exist any more.
+    /// Unless they are current, no records are deleted.
     fn maintain(
         &self,
         settings: Option<TopicSettings>,
+        are_current: bool,
         defers_checkpoint: bool,
     ) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
@@ -68,16 +71,23 @@ impl OpenGroup for Partition {
         self.begin(voters).await
     }
 
-    async fn maintain(&self, settings: Option<TopicSettings>, defers_checkpoint: bool) -> Result<(), ReplicaError> {
+    async fn maintain(
+        &self,
+        settings: Option<TopicSettings>,
+        are_current: bool,
+        defers_checkpoint: bool,
+    ) -> Result<(), ReplicaError> {
         match defers_checkpoint {
             true => self.replica().maintain_log().await?,
             false => Self::maintain(self).await?,
         }
         planted::pass(Site::Retention, self.replica().group());
-        match settings {
-            Some(settings) => self.apply_settings(&settings).await,
-            None => Ok(()),
+        let Some(settings) = settings else { return Ok(()) };
+        if !are_current {
+            self.limit_timestamps(&settings);
+            return Ok(());
         }
+        self.apply_settings(&settings).await
     }
 
     fn may_become_idle(&self) -> bool {
@@ -105,7 +115,7 @@ impl OpenGroup for Coordinator {
     }
 
     /// Ignores the settings of the topic: a coordinator purges its entries once they are in its image.
-    async fn maintain(&self, _: Option<TopicSettings>, _: bool) -> Result<(), ReplicaError> {
+    async fn maintain(&self, _: Option<TopicSettings>, _: bool, _: bool) -> Result<(), ReplicaError> {
         Self::maintain(self).await
     }
 
@@ -136,6 +146,7 @@ pub(super) struct PartitionLifecycle<G> {
     pub(super) id: TopicPartition,
     pub(super) name: GroupName,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
+    pub(super) contact: NodeContact,
     pub(super) failures: Failures,
     /// The pause between two rounds of maintenance.
     pub(super) pause: Duration,
@@ -202,16 +213,17 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                 if *is_postponed.borrow() {
                     return Ok(());
                 }
+                let is_current = self.contact.has_current_metadata();
                 let definition = images.borrow().topic_by_id(topic).cloned();
                 let settings = definition.as_ref().map(|topic| topic.settings.clone());
                 let state = log.state();
                 let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
                 // The test that has moved the clock waits for retention, and needs no checkpoint.
                 let defers = defers || catch_up.is_some();
-                let is_settled = !defers && log.is_at_rest() && partition.may_become_idle();
+                let is_settled = is_current && !defers && log.is_at_rest() && partition.may_become_idle();
                 deferrals = deferrals.saturating_sub(1);
                 // On the heap, like the shutdown, so that an idle partition does not hold its memory.
-                Box::pin(partition.maintain(settings.clone(), defers)).await?;
+                Box::pin(partition.maintain(settings.clone(), is_current, defers)).await?;
                 let is_settled = is_settled && partition.may_become_idle();
                 self.settled.set(self.id, if is_settled { definition } else { None }, state);
                 let is_idle = is_settled && place.is_among_many();

@@ -37,6 +37,7 @@ use self::free_memory::FreeMemory;
 pub(super) use self::withdrawals::Withdrawals;
 use super::bucket_waits::BucketWaits;
 use super::conditions::{Conditions, DiskProbe, OPENING, Signs};
+use super::contact::NodeContact;
 use super::desired_partitions::{DesiredPartition, desired_among, desired_partitions};
 use super::error::StartError;
 use super::idle_partitions::IdlePartitions;
@@ -99,6 +100,7 @@ enum Cause {
 #[derive(Debug)]
 pub(super) struct PartitionsSpec {
     pub(super) node: NodeId,
+    pub(super) contact: NodeContact,
     pub(super) data: Arc<DataDir>,
     pub(super) clock: Clock,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,

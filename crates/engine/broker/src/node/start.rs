@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use highwater_storage::{DataDir, Identity, LogKey};
 use tokio::sync::{mpsc, watch};
 
+use super::contact::NodeContact;
 use super::disk::open_data;
 use super::error::StartError;
 use super::formation::{self, FOUNDER, Role, role};
@@ -131,14 +132,7 @@ impl Node {
         let (clock, peers, tls) = (options.clock.clone(), base.peers.clone(), options.network.tls.clone());
         let table = watch::Sender::new(PartitionTable::default());
         let replicas = LocalReplicas::new(metadata.replica.clone(), table.subscribe());
-        let reassignment = ReassignmentExecutor::new(
-            metadata.controller.clone(),
-            metadata.replica.clone(),
-            table.subscribe(),
-            clock.clone(),
-            gate.clone(),
-            peers.clone(),
-        );
+        let reassignment = reassignment_of(&metadata, &table, &gate, &peers, options);
         let shortage = metadata.controller.shortage();
         let router = Router::new(identity.node, metadata.image.clone(), table.subscribe(), gate, shortage.clone());
         let cluster_description =
@@ -155,7 +149,9 @@ impl Node {
             cluster_description: cluster_description.clone(),
         });
         let (readers, queries) = TopicReaders::new(metadata.image.clone());
+        let contact = NodeContact::new(peers.clone(), options);
         let partitions = Partitions::new(PartitionsSpec {
+            contact: contact.clone(),
             node: identity.node,
             data: Arc::clone(&base.data),
             clock,
@@ -180,6 +176,7 @@ impl Node {
             local: Arc::clone(&base.local),
             _requests: Arc::clone(&base.requests),
             peers,
+            contact,
             network,
             listening: base.listening.clone(),
             router,
@@ -194,7 +191,6 @@ impl Node {
             failures: base.failures.clone(),
             scrub_counts: watch::Sender::default(),
             tasks: Shutdown::new(),
-            is_ready: watch::Sender::new(false),
             grace: options.shutdown_grace,
         };
         (node, queries)
@@ -207,8 +203,27 @@ impl Node {
             self.freshness.allow_alone();
             self.metadata.start_alone(&self.local, self.identity, logs, &self.failures).await?;
             self.partitions.confirm();
-            self.is_ready.send_replace(true);
+            self.contact.is_ready.send_replace(true);
         }
         self.partitions.start().await
     }
+}
+
+fn reassignment_of(
+    metadata: &Metadata,
+    table: &watch::Sender<PartitionTable>,
+    gate: &DiskGate,
+    peers: &Peers,
+    options: &NodeOptions,
+) -> Arc<ReassignmentExecutor> {
+    let controller = metadata.controller.clone();
+    let replica = metadata.replica.clone();
+    ReassignmentExecutor::new(
+        controller,
+        replica,
+        table.subscribe(),
+        options.clock.clone(),
+        gate.clone(),
+        peers.clone(),
+    )
 }

@@ -65,6 +65,8 @@ pub(crate) struct Offload<'a> {
     pub(crate) settings: &'a TopicSettings,
     /// The revision of the metadata with these settings.
     pub(crate) metadata: Option<LogIndex>,
+    /// False if the settings may be out of date.
+    pub(crate) may_delete: bool,
     /// The bytes of all uploads of the node.
     pub(crate) memory: &'a Semaphore,
     pub(crate) progress: &'a mut Progress,

@@ -31,7 +31,7 @@ impl Partition {
     /// # Errors
     /// When the log could not be cut.
     pub async fn apply_settings(&self, settings: &TopicSettings) -> Result<(), ReplicaError> {
-        self.handle.future_limit.set(&settings.timestamps());
+        self.limit_timestamps(settings);
         let policy = total_retention(settings);
         self.warn_about_late_records(&policy);
         self.handle.carry.lock().is_pending = false;
@@ -47,6 +47,11 @@ impl Partition {
         }
         self.retain(policy, &settings.retention_queues(), settings.stream_name().is_some()).await?;
         self.handle.carry_unfinished(settings).await.map_err(failed)
+    }
+
+    /// Applies only the topic's limit on timestamps in the future, which deletes nothing.
+    pub fn limit_timestamps(&self, settings: &TopicSettings) {
+        self.handle.future_limit.set(&settings.timestamps());
     }
 
     /// Returns whether a later call of [`Partition::apply_settings`] may free space although nothing is written.

@@ -110,8 +110,13 @@ impl LastRecords {
 
     /// Uploads them when it has one of the `turns`, with bytes from `memory`.
     pub(crate) async fn upload(self, turns: &Semaphore, memory: &Semaphore) {
-        let given =
-            Offload { settings: &self.topic.settings, metadata: None, memory, progress: &mut Progress::default() };
+        let given = Offload {
+            settings: &self.topic.settings,
+            metadata: None,
+            may_delete: false,
+            memory,
+            progress: &mut Progress::default(),
+        };
         let upload = async {
             let _turn = turns.acquire().await;
             self.handle.scope().run(self.handle.offload_last(given)).await

@@ -11,7 +11,7 @@ pub enum Contact {
     /// They have not done so for longer than it takes to find a relay. The node refuses clients, and sends no requests of
     /// Raft, so that it loses what it leads even if its own connections still work.
     Isolated,
-    /// They reach each other again, but the node lacks the metadata that changed meanwhile. It still refuses clients.
+    /// They reach each other, but the node lacks metadata, as after an isolation or with a full disk. It refuses clients.
     Returning,
 }
 

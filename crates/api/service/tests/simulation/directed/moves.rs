@@ -1,5 +1,7 @@
 //! Schedules with nodes that have no replica of a partition. Most move it off a node and back to it. They need five nodes.
 
+pub mod old_metadata;
+
 use std::sync::{Arc, Mutex};
 
 use highwater_metadata::{Assignment, Command, CreateTopic};
@@ -67,12 +69,7 @@ fn deleted_meanwhile(world: &mut World, absence: Absence) -> Option<()> {
     world.wait("the node has the key", |world| world.has_deleted_key(RETURNING))?;
     // The record must be on its disk.
     world.steps(1_000);
-    let now = world.now;
-    match absence {
-        Absence::Down => world.crash(RETURNING, CrashMode::LosePending),
-        Absence::CutOff => world.cut_off(RETURNING),
-        Absence::Paused => world.host(RETURNING).hold(now),
-    }
+    world.take_away(RETURNING, absence);
     // What is sent on a link that is still open would arrive later.
     world.steps(LINKS_END_MS);
     world.move_to(partition, WITHOUT_IT)?;
@@ -232,6 +229,15 @@ impl World {
     /// Like [`World::until`], for `?`.
     fn wait(&mut self, what: &'static str, holds: impl FnMut(&mut Self) -> bool) -> Option<()> {
         self.until(what, holds).then_some(())
+    }
+
+    fn take_away(&mut self, machine: Machine, absence: Absence) {
+        let now = self.now;
+        match absence {
+            Absence::Down => self.crash(machine, CrashMode::LosePending),
+            Absence::CutOff => self.cut_off(machine),
+            Absence::Paused => self.host(machine).hold(now),
+        }
     }
 
     /// Runs a task on a node; returns its result, if it has one in time.

@@ -256,6 +256,7 @@ impl Partitions {
             id,
             name: name.clone(),
             images: self.spec.images.clone(),
+            contact: self.spec.contact.clone(),
             failures: self.spec.failures.clone(),
             pause: self.spec.maintenance_pause,
             clock: self.spec.clock.clone(),

@@ -66,6 +66,9 @@ impl PartitionHandle {
 impl Round<'_> {
     /// Moves the first offset, and makes garbage of the objects before it. Returns whether the catalog has changed.
     pub(super) async fn expire(&mut self) -> Result<bool> {
+        if !self.given.may_delete {
+            return Ok(false);
+        }
         let (reader, settings) = (&self.handle.reader, self.given.settings);
         let is_disabled = settings.deletes_remote() && self.given.metadata >= self.catalog.metadata;
         let start = if is_disabled { Some(reader.log.state().log_start) } else { self.end_of_retention().await? };

@@ -71,7 +71,13 @@ impl Tiered {
         let (memory, metadata) = (&Semaphore::new(UPLOADS_BYTES_MAX), Some(LogIndex::new(self.metadata)));
         self.run
             .handle
-            .offload(Offload { settings: &self.settings, metadata, memory, progress: &mut self.progress })
+            .offload(Offload {
+                settings: &self.settings,
+                metadata,
+                may_delete: true,
+                memory,
+                progress: &mut self.progress,
+            })
             .await
     }
 
