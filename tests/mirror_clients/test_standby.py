@@ -261,6 +261,20 @@ def test_a_standby_runs_schedules_only_after_a_failover_and_repeats_no_occurrenc
     assert times == [times[0] + number for number in range(len(times))]
 
 
+def test_a_promotion_waits_until_the_source_has_paused_its_schedules(start):
+    source = start(1)
+    mirror = Mirror(start(1), "nightly")
+    source.command("topic create reports --partitions 1")
+    source.command("schedule set reports sales --every 1d")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    until("the schedule is copied", lambda: "sales " in mirror.nodes.command("schedule list"))
+    catch_up(mirror)
+    assert "waiting for schedule 'sales'" in mirror.run("promote", "--timeout 5s", fails=True)
+    source.command("schedule pause reports sales")
+    mirror.run("promote")
+    mirror.nodes.command("schedule resume reports sales")
+
+
 @pytest.fixture(scope="module")
 def standby(start):
     source, mirror = start(1), Mirror(start(1), "idle")

@@ -115,6 +115,14 @@ impl Service {
         self.impose(self.usage.add((kind, entity), amount() as u64, limit, self.clock.instant()))
     }
 
+    /// Notes the bytes that the node stores for a user. Returns false, and notes nothing, while the user owes two pauses. Its
+    /// clients stop at one, so they cannot keep the node waiting for ever.
+    pub fn try_charge_user(&self, user: &str, bytes: &dyn Fn() -> usize) -> bool {
+        let kind = QuotaKind::ProducerByteRate;
+        let Some((entity, limit)) = self.router.image().quota_of(kind, user, "") else { return true };
+        self.usage.add_within(2 * PAUSE_MAX, (kind, entity), bytes() as u64, limit, self.clock.instant()).is_ok()
+    }
+
     /// Returns the part of a pause for which the operation has to wait.
     fn impose(&self, pause: Duration) -> Duration {
         if pause.is_zero() || self.identity().protocol.throttling == Throttling::Delay {

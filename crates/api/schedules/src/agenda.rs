@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_api_core::{ApiError, Result};
+use highwater_api_core::Result;
 use highwater_groups::queue::notes::{Note, Notes};
 use highwater_metadata::schedule::{Schedule, TopicSchedules};
 use highwater_types::{PartitionId, Timestamp};
@@ -15,11 +15,16 @@ use crate::progress::{self, Progress};
 /// A step of the clock back by less than this needs no new agenda.
 const STEP_BACK_MS: u64 = 60_000;
 
+/// When a schedule is due, and its name.
+type Place = (Timestamp, String);
+
 #[derive(Debug)]
 pub(crate) struct Agenda {
     /// The schedules of the topic from which it was made.
     source: Option<Arc<TopicSchedules>>,
-    due: BTreeMap<(Timestamp, String), Arc<Schedule>>,
+    due: BTreeMap<Place, Arc<Schedule>>,
+    /// Those that are due, but wait for the quota of their owners until the next round.
+    set_aside: BTreeMap<Place, Arc<Schedule>>,
     /// The latest time from which an entry was computed.
     computed_at: Timestamp,
 }
@@ -31,9 +36,10 @@ impl Agenda {
         notes: &Notes,
         now: Timestamp,
     ) -> Result<Self> {
-        let mut agenda = Self { source: source.clone(), due: BTreeMap::new(), computed_at: now };
+        let mut agenda =
+            Self { source: source.clone(), due: BTreeMap::new(), set_aside: BTreeMap::new(), computed_at: now };
         let schedules = source.iter().flat_map(|schedules| schedules.iter());
-        for schedule in schedules.filter(|schedule| schedule.partition == partition && !schedule.is_paused) {
+        for schedule in schedules.filter(|schedule| schedule.partition == partition) {
             agenda.add(schedule, &Progress::of(schedule, notes)?, now)?;
         }
         Ok(agenda)
@@ -46,10 +52,18 @@ impl Agenda {
 
     pub(crate) fn add(&mut self, schedule: &Arc<Schedule>, progress: &Progress, now: Timestamp) -> Result<()> {
         self.computed_at = self.computed_at.max(now);
-        if let Some(at) = progress.due_at(&schedule.timetable().map_err(ApiError::invalid)?, now) {
-            self.due.insert((at, schedule.name.clone()), Arc::clone(schedule));
-        }
+        self.due.extend(entry_of(schedule, progress, now)?);
         Ok(())
+    }
+
+    /// Adds a schedule that is not due again before [`Agenda::end_round`].
+    pub(crate) fn set_aside(&mut self, schedule: &Arc<Schedule>, progress: &Progress, now: Timestamp) -> Result<()> {
+        self.set_aside.extend(entry_of(schedule, progress, now)?);
+        Ok(())
+    }
+
+    pub(crate) fn end_round(&mut self) {
+        self.due.extend(std::mem::take(&mut self.set_aside));
     }
 
     pub(crate) fn first_due(&self) -> Option<Timestamp> {
@@ -78,4 +92,10 @@ impl Agenda {
         let gone = progress::names_in(notes).filter(|name| self.schedule(name, partition).is_none());
         gone.map(|name| (progress::key_of(name), None)).collect()
     }
+}
+
+/// Returns `None` for a schedule that will not be due again.
+fn entry_of(schedule: &Arc<Schedule>, progress: &Progress, now: Timestamp) -> Result<Option<(Place, Arc<Schedule>)>> {
+    let due_at = progress.timetable(schedule)?.and_then(|timetable| progress.due_at(&timetable, now));
+    Ok(due_at.map(|at| ((at, schedule.name.clone()), Arc::clone(schedule))))
 }

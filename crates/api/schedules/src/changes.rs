@@ -111,6 +111,7 @@ impl ScheduleService {
             is_paused: false,
             created_at: self.clock.now(),
             since: self.clock.now(),
+            earlier: None,
         })
     }
 

@@ -101,11 +101,41 @@ impl Progress {
         if progress.created_at != schedule.created_at {
             progress = Self { created_at: schedule.created_at, through: progress.through, ..Self::default() };
         }
-        if progress.since != schedule.since {
-            progress.since = schedule.since;
-            progress.through = progress.through.max(schedule.since);
-        }
+        progress.follow(schedule)?;
         Ok(progress)
+    }
+
+    /// Goes on to the present period of a schedule, unless the earlier one has occurrences without an outcome.
+    pub(crate) fn follow(&mut self, schedule: &Schedule) -> Result<()> {
+        if let Some(earlier) = schedule.earlier.as_ref().filter(|earlier| self.since < earlier.since) {
+            self.begin_period(earlier.since);
+        }
+        if self.since != schedule.since && self.rest_of_earlier(schedule)?.is_none() {
+            self.begin_period(schedule.since);
+        }
+        Ok(())
+    }
+
+    fn begin_period(&mut self, since: Timestamp) {
+        self.since = since;
+        self.through = self.through.max(since);
+    }
+
+    /// Returns the timetable of the next occurrences; `None` if the schedule is paused, and none is left from before.
+    pub(crate) fn timetable(&self, schedule: &Schedule) -> Result<Option<Timetable>> {
+        let rest = self.rest_of_earlier(schedule)?;
+        if rest.is_some() || schedule.is_paused {
+            return Ok(rest);
+        }
+        schedule.timetable().map(Some).map_err(ApiError::invalid)
+    }
+
+    fn rest_of_earlier(&self, schedule: &Schedule) -> Result<Option<Timetable>> {
+        let Some(earlier) = schedule.earlier.as_ref().filter(|earlier| earlier.since == self.since) else {
+            return Ok(None);
+        };
+        let timetable = earlier.timetable().map_err(ApiError::invalid)?;
+        Ok(timetable.next_after(self.through).is_some().then_some(timetable))
     }
 
     fn locate_runs(&mut self) {

@@ -30,6 +30,7 @@ pub(crate) struct Basis {
     pub(crate) term: Term,
     pub(crate) notes: Notes,
     image: Arc<MetadataImage>,
+    service: ScheduleService,
 }
 
 /// The messages of one batch, and the progress that they make.
@@ -41,19 +42,34 @@ struct Draft {
     occurrences: BTreeMap<Outcome, u64>,
 }
 
+/// How far a batch takes a schedule.
+struct Advance {
+    progress: Progress,
+    /// True if an occurrence has to wait for the quota of the owner.
+    is_over_quota: bool,
+}
+
 impl ScheduleService {
-    /// Stores everything that is due, and returns the agenda for the next round.
-    pub(crate) async fn run_round(&self, id: TopicPartition, mut known: Option<Agenda>) -> Result<Agenda> {
+    /// Stores everything that is due at `now`, and returns the agenda for the next round. This service must have been created
+    /// after that time.
+    pub(crate) async fn run_round(
+        &self,
+        id: TopicPartition,
+        mut known: Option<Agenda>,
+        now: Timestamp,
+    ) -> Result<Agenda> {
+        // A node that was frozen or is cut off would otherwise go on with a schedule that was deleted, or has lost its right.
+        self.confirm_topics().await?;
         self.router.wake(id).await;
         loop {
             let basis = self.read_basis(id)?;
             let source = basis.image.schedules().of_topic(&basis.replica.topic.name);
             let mut agenda = match known.filter(|agenda| agenda.is_current(source, self.clock.now())) {
                 Some(agenda) => agenda,
-                None => self.make_agenda(basis).await?,
+                None => self.make_agenda(basis, now).await?,
             };
-            let now = self.clock.now();
             if !agenda.has_due(now) {
+                agenda.end_round();
                 return Ok(agenda);
             }
             let basis = self.read_basis(id)?;
@@ -61,7 +77,7 @@ impl ScheduleService {
             let drafted = blocking(move || Draft::of_due(&mut agenda, &read, now).map(|draft| (agenda, draft)));
             let (agenda, mut draft) = drafted.await.map_err(|_| ApiError::shutting_down())??;
             let occurrences = std::mem::take(&mut draft.occurrences);
-            self.store(&basis, draft, now).await?;
+            self.store(&basis, draft).await?;
             for (outcome, count) in occurrences {
                 *locked(&self.state().occurrences).entry(outcome).or_default() += count;
             }
@@ -80,16 +96,15 @@ impl ScheduleService {
         replica.check_leader()?;
         replica.check_writable()?;
         let notes = replica.handle.notes();
-        Ok(Basis { replica, term, notes, image: self.router.image() })
+        Ok(Basis { replica, term, notes, image: self.router.image(), service: self.clone() })
     }
 
-    async fn make_agenda(&self, basis: Basis) -> Result<Agenda> {
+    async fn make_agenda(&self, basis: Basis, now: Timestamp) -> Result<Agenda> {
         // Old metadata would run a deleted schedule, or take the note of a new one for a leftover.
         self.as_node().confirm_topics().await?;
         let source = self.router.image().schedules().of_topic(&basis.replica.topic.name).cloned();
         let partition = basis.replica.partition;
         let notes = basis.notes.clone();
-        let now = self.clock.now();
         let made = blocking(move || {
             Agenda::new(source, partition, &notes, now).map(|agenda| (agenda.leftovers(partition, &notes), agenda))
         });
@@ -101,14 +116,17 @@ impl ScheduleService {
         Ok(agenda)
     }
 
-    async fn store(&self, basis: &Basis, draft: Draft, now: Timestamp) -> Result<()> {
+    async fn store(&self, basis: &Basis, draft: Draft) -> Result<()> {
         let Basis { replica, term, .. } = basis;
+        if draft.receipts.notes.is_empty() {
+            return Ok(());
+        }
         if draft.records.is_empty() {
             let notes = draft.receipts.notes.into_iter().map(|(key, value)| (key, Some(value))).collect();
             return Ok(replica.handle.write_notes_in(*term, notes).await?);
         }
         let permit = self.budget(Budget::ProduceRequests).acquire(draft.bytes).await?;
-        let batch = batch_of(&draft.records, now)?;
+        let batch = batch_of(&draft.records, self.clock.now())?;
         let conditions = Conditions { receipts: Some(Box::new(draft.receipts)), ..Conditions::default() };
         replica.append_if(self, batch, conditions, Acks::Quorum, permit).await?.await?;
         tracing::debug!(partition = %replica.id(), messages = draft.records.len(), "schedules have stored messages");
@@ -132,36 +150,61 @@ impl Draft {
             }
             agenda.remove_first();
             let earlier_records = draft.records.len();
-            let progress = draft.add(&schedule, basis, room, now)?;
+            let advance = draft.add(&schedule, basis, room, now)?;
             draft.bytes += (draft.records.len() - earlier_records) * record_bytes;
-            advanced.push((schedule, progress));
+            advanced.push((schedule, advance));
         }
         // Only now, because one that is still due must not enter the batch twice.
-        advanced.iter().try_for_each(|(schedule, progress)| agenda.add(schedule, progress, now))?;
+        for (schedule, Advance { progress, is_over_quota }) in &advanced {
+            if *is_over_quota {
+                agenda.set_aside(schedule, progress, now)?;
+            } else {
+                agenda.add(schedule, progress, now)?;
+            }
+        }
         Ok(draft)
     }
 
-    fn add(&mut self, schedule: &Schedule, basis: &Basis, room: usize, now: Timestamp) -> Result<Progress> {
-        let mut progress = Progress::of(schedule, &basis.notes)?;
-        let timetable = schedule.timetable().map_err(ApiError::invalid)?;
+    fn add(&mut self, schedule: &Schedule, basis: &Basis, room: usize, now: Timestamp) -> Result<Advance> {
+        let before = Progress::of(schedule, &basis.notes)?;
+        let mut progress = before.clone();
+        let Some(timetable) = progress.timetable(schedule)? else {
+            return Ok(Advance { progress, is_over_quota: false });
+        };
         let obstacle = obstacle(schedule, &progress, basis);
-        let before = progress.totals();
+        let mut is_over_quota = false;
         for planned in progress.select(schedule, &timetable, obstacle, now).into_iter().take(room) {
+            is_over_quota = !charge_owner(schedule, &basis.service);
+            if is_over_quota {
+                break;
+            }
             progress.note_in_batch(planned, u32::try_from(self.records.len()).unwrap_or(u32::MAX), now);
             self.records.push(message::of_occurrence(schedule, planned));
         }
-        for ((outcome, total), (_, earlier)) in progress.totals().into_iter().zip(before) {
+        if progress != before {
+            self.count(schedule, &before, &progress);
+            let key = progress::key_of(&schedule.name);
+            self.receipts.expected.push((key.clone(), basis.notes.get(&key).cloned()));
+            self.receipts.notes.push((key, progress.encode()));
+        }
+        progress.follow(schedule)?;
+        Ok(Advance { progress, is_over_quota })
+    }
+
+    fn count(&mut self, schedule: &Schedule, before: &Progress, after: &Progress) {
+        for ((outcome, total), (_, earlier)) in after.totals().into_iter().zip(before.totals()) {
             let occurrences = total - earlier;
             *self.occurrences.entry(outcome).or_default() += occurrences;
             if outcome == Outcome::Missed && occurrences > 0 {
                 tracing::info!(topic = %schedule.topic, schedule = schedule.name, occurrences, "occurrences are missed");
             }
         }
-        let key = progress::key_of(&schedule.name);
-        self.receipts.expected.push((key.clone(), basis.notes.get(&key).cloned()));
-        self.receipts.notes.push((key, progress.encode()));
-        Ok(progress)
     }
+}
+
+/// Counts one message against the quota of the owner. Returns false if it has to wait.
+fn charge_owner(schedule: &Schedule, service: &ScheduleService) -> bool {
+    schedule.owner.as_ref().is_none_or(|owner| service.try_charge_user(&owner.user, &|| message::bytes_of(schedule)))
 }
 
 /// Returns the outcome of all occurrences that are due now, if they cannot be stored.

@@ -11,7 +11,7 @@ use highwater_api_core::forward::is_elsewhere;
 use highwater_api_core::{ApiError, Result, locked};
 use highwater_broker::router::Held;
 use highwater_metadata::MetadataImage;
-use highwater_types::TopicPartition;
+use highwater_types::{Timestamp, TopicPartition};
 use tokio::time::sleep;
 
 use crate::ScheduleService;
@@ -73,6 +73,8 @@ impl Supervisor {
     fn start_rounds(&mut self) {
         let image = self.service.router.image();
         let now = self.service.clock.now();
+        // The rounds share one request, so that the controller is asked only once.
+        let service = self.service.as_node();
         // A partition whose last schedule is deleted has one more round, which removes the notes.
         let ids: BTreeSet<TopicPartition> = scheduled(&image).chain(self.idle.keys().copied()).collect();
         for id in &ids - &self.busy {
@@ -84,18 +86,17 @@ impl Supervisor {
             };
             let source = image.schedules().of_topic(&topic.name);
             if !agenda.as_ref().is_some_and(|agenda| agenda.is_current(source, now) && !agenda.has_due(now)) {
-                self.start_round(id, agenda);
+                self.start_round(service.clone(), id, agenda, now);
             } else if source.is_some() {
                 self.idle.insert(id, agenda);
             }
         }
     }
 
-    fn start_round(&mut self, id: TopicPartition, agenda: Option<Agenda>) {
-        let service = self.service.clone();
+    fn start_round(&mut self, service: ScheduleService, id: TopicPartition, agenda: Option<Agenda>, now: Timestamp) {
         self.busy.insert(id);
         self.rounds.push(Box::pin(async move {
-            let result = service.router.scope_of(id).run(service.run_round(id, agenda)).await;
+            let result = service.router.scope_of(id).run(service.run_round(id, agenda, now)).await;
             (id, result.unwrap_or_else(|| Err(ApiError::shutting_down())))
         }));
     }

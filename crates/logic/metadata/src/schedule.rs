@@ -45,12 +45,34 @@ pub struct Schedule {
     pub created_at: Timestamp,
     /// The time after which it occurs: when it was created or resumed, or got another timing or partition.
     pub since: Timestamp,
+    /// The last period with occurrences that a pause or another timing has ended. They may not all be stored yet.
+    pub earlier: Option<Period>,
 }
 
 message! {
     Schedule {
         topic = 1, name = 2, timing = 3, message = 4, catch_up = 5, skips_overlap = 6, owner = 7, partition = 8,
-        is_paused = 9, created_at = 10, since = 11,
+        is_paused = 9, created_at = 10, since = 11, earlier = 12,
+    }
+}
+
+/// A time in which a schedule has occurred with one timing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Period {
+    pub timing: Timing,
+    pub since: Timestamp,
+    pub until: Timestamp,
+}
+
+message! { Period { timing = 1, since = 2, until = 3 } }
+
+impl Period {
+    /// Returns the times at which the schedule has occurred.
+    ///
+    /// # Errors
+    /// The reason why its timing is invalid.
+    pub fn timetable(&self) -> Result<Timetable, String> {
+        Ok(Timetable::new(&self.timing, self.since)?.ending_at(self.until))
     }
 }
 

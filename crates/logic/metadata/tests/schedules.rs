@@ -23,6 +23,7 @@ fn schedule(name: &str, cron: &str) -> Schedule {
         is_paused: false,
         created_at: Timestamp::default(),
         since: Timestamp::default(),
+        earlier: None,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{CopyEnd, Mirror, MirrorCommand, Phase, Stage};
 use highwater_notation::shown::shell_word;
 use highwater_proto::v1;
@@ -46,7 +47,9 @@ impl Follower {
         });
         let reader = self.positions.last_reader(now, &names_of(survey, |stage| stage == Stage::Promoting));
         let gap = left_out(mirror, status, &self.report.omissions);
+        let schedule = running_schedule(&service.router.image(), waiting.iter().map(|it| &it.name));
         let obstacle = match (&round, written, quiet_since) {
+            _ if schedule.is_some() => schedule,
             (_, Some((name, _)), _) => Some(format!("the producers that still write to topic '{name}' at the source")),
             (Err(error), ..) => Some(format!("the end of a failure: {error}; {}", findings::advice(error.kind))),
             _ if gap.is_some() => gap,
@@ -74,6 +77,20 @@ impl Follower {
         }
         Some("the records that the groups wrote before their last commits".to_owned())
     }
+}
+
+/// Returns a schedule of these topics that both clusters would run after a promotion.
+pub(super) fn running_schedule<'a>(
+    image: &MetadataImage,
+    topics: impl Iterator<Item = &'a TopicName>,
+) -> Option<String> {
+    let mut schedules =
+        topics.filter_map(|topic| image.schedules().of_topic(topic)).flat_map(|of_topic| of_topic.after(""));
+    let running = schedules.find(|schedule| !schedule.is_paused)?;
+    Some(format!(
+        "schedule '{}' of topic '{}', which still runs at the source; pause it there, and resume it here afterwards",
+        running.name, running.topic
+    ))
 }
 
 pub(super) fn still_reading(group: &str) -> String {
@@ -136,9 +153,7 @@ pub(super) fn unfinished(ends: &Ends, status: &v1::Mirror, quiet_ms: Option<u64>
 /// Opens each closing topic whose leaders have told where its copy ends. It does not wait for the source, which may be down.
 pub(crate) async fn open_topics(service: &MirrorService, name: &str) {
     loop {
-        let is_closing = |image: &highwater_metadata::MetadataImage| {
-            image.mirrored_topics(name).any(|(_, it)| it.stage == Stage::Closing)
-        };
+        let is_closing = |image: &MetadataImage| image.mirrored_topics(name).any(|(_, it)| it.stage == Stage::Closing);
         service.router.until(is_closing).await;
         tokio::time::sleep(OPEN_INTERVAL).await;
         if service.is_controller()

@@ -8,7 +8,7 @@ use highwater_metadata::MetadataImage;
 use highwater_metadata::mirror::{DELETED_AT_SOURCE, Stage};
 
 use super::positions::uncopied;
-use super::promotion::{BUSY_QUEUES, left_out, still_reading, unfinished};
+use super::promotion::{BUSY_QUEUES, left_out, running_schedule, still_reading, unfinished};
 use super::{Ends, names_of, read_ends, unknown_starts};
 use crate::commands::refusal;
 use crate::groups::{Found, Promoted};
@@ -91,6 +91,7 @@ impl MirrorService {
             return Err(refused(name, &format!("it would wait for {gap}")));
         }
         let mut waits = after.changes_since(&before);
+        waits.extend(running_schedule(image, after.ends.keys()));
         if after.ends == before.ends {
             waits.extend(unfinished(&after.ends, &status, None));
         }

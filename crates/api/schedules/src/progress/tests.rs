@@ -36,6 +36,7 @@ impl Running {
             is_paused: false,
             created_at: second(0),
             since: second(0),
+            earlier: None,
         };
         Self { schedule, note: None, log_end: 0 }
     }
@@ -47,7 +48,8 @@ impl Running {
     /// Makes one round, and returns the seconds of the stored occurrences.
     fn run(&mut self, now: i64, obstacle: Option<Outcome>, room: usize) -> Vec<i64> {
         let mut progress = self.progress();
-        let mut times = progress.select(&self.schedule, &self.schedule.timetable().unwrap(), obstacle, second(now));
+        let Some(timetable) = progress.timetable(&self.schedule).unwrap() else { return Vec::new() };
+        let mut times = progress.select(&self.schedule, &timetable, obstacle, second(now));
         times.truncate(room);
         (0..).zip(&times).for_each(|(place, planned)| progress.note_in_batch(*planned, place, second(now)));
         let mut note = progress.encode().to_vec();
@@ -118,6 +120,21 @@ fn skipped_occurrences_share_one_run_and_keep_the_last_message_known() {
         [(Outcome::Skipped, 16, None), (Outcome::Stored, 1, Some(0)), (Outcome::Skipped, 2, None)]
     );
     assert_eq!(running.progress().last_offset, Offset::new(0));
+}
+
+#[test]
+fn what_was_due_before_a_pause_or_another_timing_is_stored() {
+    let mut running = Running::new("", 2_000);
+    assert_eq!(running.at(2), [2]);
+    let timing = running.schedule.timing.clone();
+    running.schedule.earlier =
+        Some(highwater_metadata::schedule::Period { timing, since: second(0), until: second(7) });
+    running.schedule.is_paused = true;
+    assert_eq!(running.run(20, None, 1), [4]);
+    running.schedule.is_paused = false;
+    running.schedule.timing.interval_ms = 5_000;
+    running.schedule.since = second(21);
+    assert_eq!([running.at(31), running.at(31), running.at(32)], [vec![6], vec![26, 31], vec![]]);
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use highwater_types::shares::may_hold;
-use highwater_types::{FeatureLevel, TopicName, partitioner};
+use highwater_types::{FeatureLevel, Timestamp, TopicName, partitioner};
 
 use super::topics::existing;
 use super::{done, unchanged};
-use crate::schedule::{SCHEDULES_BYTES_MAX, Schedule, ScheduleCommand};
+use crate::schedule::{Period, SCHEDULES_BYTES_MAX, Schedule, ScheduleCommand};
 use crate::{CommandError, Context, Decision, MetadataImage, MetadataRecord, TopicHolder};
 
 pub(super) fn decide(
@@ -34,6 +34,7 @@ fn set(image: &MetadataImage, wanted: &Schedule, context: &Context) -> Result<De
         is_paused: false,
         created_at: context.now,
         since: context.now,
+        earlier: None,
         ..wanted.clone()
     };
     schedule.check().map_err(|reason| CommandError::InvalidSchedule { name: wanted.name.clone(), reason })?;
@@ -56,9 +57,23 @@ fn continue_from(earlier: &Schedule, schedule: &mut Schedule) {
     if schedule.message.key == earlier.message.key {
         schedule.partition = earlier.partition;
     }
-    if schedule.timing == earlier.timing && schedule.partition == earlier.partition {
-        schedule.since = earlier.since;
+    // Another partition does not know which occurrences are stored.
+    if schedule.partition != earlier.partition {
+        return;
     }
+    if schedule.timing == earlier.timing {
+        schedule.since = earlier.since;
+        schedule.earlier.clone_from(&earlier.earlier);
+    } else {
+        schedule.earlier = last_period(earlier, schedule.since);
+    }
+}
+
+/// Returns the last period in which a schedule has occurred, if it stops or changes its timing now.
+fn last_period(schedule: &Schedule, now: Timestamp) -> Option<Period> {
+    let period = Period { timing: schedule.timing.clone(), since: schedule.since, until: now };
+    let has_occurred = period.timetable().is_ok_and(|timetable| timetable.next_after(period.since).is_some());
+    if has_occurred && !schedule.is_paused { Some(period) } else { schedule.earlier.clone() }
 }
 
 fn check_room(image: &MetadataImage, schedule: &Arc<Schedule>, context: &Context) -> Result<(), CommandError> {
@@ -96,5 +111,11 @@ fn pause(
         return unchanged();
     }
     let since = if is_paused { schedule.since } else { context.now };
-    done(vec![MetadataRecord::ScheduleSet(Arc::new(Schedule { is_paused, since, ..Schedule::clone(schedule) }))])
+    let earlier = last_period(schedule, context.now);
+    done(vec![MetadataRecord::ScheduleSet(Arc::new(Schedule {
+        is_paused,
+        since,
+        earlier,
+        ..Schedule::clone(schedule)
+    }))])
 }

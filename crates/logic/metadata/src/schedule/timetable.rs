@@ -34,6 +34,8 @@ message! { Timing { cron = 1, interval_ms = 2, zone = 3 } }
 pub struct Timetable {
     rule: Rule,
     zone: TimeZone,
+    /// No occurrence is after this time.
+    end: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,15 +65,22 @@ impl Timetable {
         let zone = TimeZoneDatabase::bundled().get(&timing.zone).ok().filter(|zone| !zone.is_unknown());
         let name: String = timing.zone.chars().take(64).collect();
         let zone = zone.ok_or_else(|| format!("there is no time zone {name:?}; use a name such as 'Europe/Berlin'"))?;
-        Ok(Self { rule, zone })
+        Ok(Self { rule, zone, end: None })
+    }
+
+    /// Leaves out the occurrences after a time.
+    #[must_use]
+    pub fn ending_at(self, end: Timestamp) -> Self {
+        Self { end: Some(end), ..self }
     }
 
     /// Returns the first occurrence after a time; `None` if there is none.
     pub fn next_after(&self, after: Timestamp) -> Option<Timestamp> {
-        match self.rule {
+        let next = match self.rule {
             Rule::Cron(cron) => self.next_match(&cron, to_instant(after)?).map(from_instant),
             Rule::Every(interval) => interval.occurrence(interval.count_through(after, &self.zone) + 1, &self.zone),
-        }
+        };
+        next.filter(|at| self.end.is_none_or(|end| *at <= end))
     }
 
     /// Returns the occurrences after a time, in order.
@@ -81,6 +90,7 @@ impl Timetable {
 
     /// Returns the number of occurrences after one time, up to and including another. It takes one step for each hour at most.
     pub fn count(&self, mut after: Timestamp, through: Timestamp) -> u64 {
+        let through = self.end.map_or(through, |end| through.min(end));
         let cron = match self.rule {
             Rule::Cron(cron) => cron,
             Rule::Every(interval) => {
