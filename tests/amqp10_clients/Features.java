@@ -32,6 +32,7 @@ final class Features {
         features.aTemporaryQueueGetsReplies();
         features.aGroupStaysWithItsConsumer();
         features.aTransactionCountsAsAWhole();
+        features.noMessageOvertakesThoseOfARollback();
         features.aMessageThatAlwaysFailsBecomesADeadLetter();
         features.aClientIdHasOneConnection();
         features.anExpiredMessageCanBeReadAsADeadLetter();
@@ -183,6 +184,21 @@ final class Features {
         }
         Nodes.expect(drain(target), List.of("a", "b"));
         Nodes.expect(drain(source), List.of());
+    }
+
+    private void noMessageOvertakesThoseOfARollback() {
+        Queue queue = here.createQueue("rolled-back");
+        List<String> texts = IntStream.range(0, 40).mapToObj(Integer::toString).toList();
+        send(queue, texts.toArray(String[]::new));
+        try (JMSContext worker = Nodes.connect(2, JMSContext.SESSION_TRANSACTED, "jms.prefetchPolicy.all=1")) {
+            JMSConsumer consumer = worker.createConsumer(queue);
+            for (String text : texts) {
+                Nodes.expect(consumer.receiveBody(String.class, Nodes.PATIENCE_MS), text);
+                worker.rollback();
+                Nodes.expect(consumer.receiveBody(String.class, Nodes.PATIENCE_MS), text);
+                worker.commit();
+            }
+        }
     }
 
     private void aMessageThatAlwaysFailsBecomesADeadLetter() throws JMSException {

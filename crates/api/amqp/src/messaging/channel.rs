@@ -271,7 +271,7 @@ impl Channel {
                 Report::Stored(sequences, outcome) => self.confirms.note(&sequences, &outcome),
                 Report::Delivered(address, item) => self.arrive(address, item),
                 Report::Partitions(address, count) => self.spread_consumers(address, count),
-                Report::Exhausted(address, id, number) => self.spread.note_exhausted(address, id, number),
+                Report::Exhausted(address, id, number) => self.note_exhausted(address, id, number),
                 Report::Failed(refusal) => self.events.push_back(Event::Failed(refusal)),
                 Report::Cancelled(id) => {
                     let ended = self.remove_consumer(id);

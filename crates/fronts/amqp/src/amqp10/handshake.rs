@@ -40,10 +40,10 @@ impl Handshake<'_> {
         let logging_in = async { if has_sasl { self.log_in().await } else { self.enter_without_sasl().await } };
         let login = within(HANDSHAKE_TIMEOUT, logging_in).await.map_err(unannounced)?;
         if has_sasl {
-            within(FIRST_USE_TIMEOUT, self.expect_header()).await.map_err(unannounced)?;
+            before_first_use(&login, self.expect_header()).await.map_err(unannounced)?;
         }
         self.outbox.add(|frames| frames.header(PLAIN_HEADER));
-        let opened = match within(FIRST_USE_TIMEOUT, self.next_performative()).await {
+        let opened = match before_first_use(&login, self.next_performative()).await {
             Ok(Performative::Open(open)) => within(HANDSHAKE_TIMEOUT, self.open(&open, login).err_into()).await,
             Ok(_) => Err(Exception::new(Code::CommandInvalid, "expected 'open'").into()),
             Err(end) => Err(end),
@@ -132,6 +132,15 @@ impl Handshake<'_> {
                 return Ok(performative);
             }
         }
+    }
+}
+
+/// Waits for a client that has logged in, but has not opened its connection yet, for as long as its login is valid.
+async fn before_first_use<T>((session, _): &Login, next: impl Future<Output = Result<T, End>>) -> Result<T, End> {
+    tokio::select! {
+        biased;
+        next = within(FIRST_USE_TIMEOUT, next) => next,
+        () = session.ended() => Err(Exception::new(Code::AccessRefused, "the login is no longer valid; log in again").into()),
     }
 }
 

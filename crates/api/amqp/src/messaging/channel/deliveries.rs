@@ -251,11 +251,22 @@ impl Channel {
             Settlement::Release => Verdict::Release,
             Settlement::Reject => Verdict::Reject,
         };
+        if !verdict.is_final() {
+            settled.iter().for_each(|(_, origin)| self.keep_place_of(*origin));
+        }
         let by_host = self.forget(settled);
         if settlement != Settlement::Ack && self.deliveries.refused_in.len() < REFUSED_QUEUES_MAX {
             self.deliveries.refused_in.extend(by_host.keys());
         }
         by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
+    }
+
+    /// Keeps later messages from overtaking one that is returned. JMS stops a consumer before a rollback, and relies on that.
+    fn keep_place_of(&mut self, origin: Origin) {
+        let Origin::Queue(address, _, id) = origin else { return };
+        if self.consumers.get(&id).is_some_and(|it| it.credit == Some(0) && !it.subscription.is_browser) {
+            self.recall_surplus(address, id);
+        }
     }
 
     /// Stops counting messages as unacked, and returns them by their hosts.
@@ -277,6 +288,7 @@ impl Channel {
 
     pub(super) fn arrive(&mut self, address: Address, item: Item) {
         match self.consumers.get(&item.consumer).map(|_| address) {
+            Some(_) if self.spread.is_recalled(address, item.consumer) => self.give_back(address, &item),
             Some(_) if self.spread.has(item.consumer) => self.spread.add(address, item),
             Some(Address::Replies { .. }) => self.deliveries.uncounted.push_back((address, item)),
             Some(_) => self.deliveries.counted.push_back((address, item)),

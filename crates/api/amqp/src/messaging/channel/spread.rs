@@ -9,7 +9,9 @@
 //! - The client never has more unacked messages than its prefetch allows.
 //! - A consumer without room keeps no surplus beyond the second review.
 //! - A partition whose message was given back gets credit before the others, so the nearest one starves no other.
+//! - No surplus overtakes a message that a consumer without credit returns.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::pin::Pin;
@@ -56,12 +58,19 @@ struct SpreadConsumer {
     granted_for: Option<Option<usize>>,
     /// The number of its request to be exhausted, with the hosts that have not answered.
     exhausting: Option<(u64, BTreeSet<Address>)>,
+    /// The hosts whose messages go back, each with the number of the request whose answer ends that.
+    recalled: BTreeMap<Address, u64>,
 }
 
 impl SpreadConsumer {
     fn addresses(&self) -> impl Iterator<Item = Address> + use<> {
         let first = self.first;
         (0..self.partitions).map(move |partition| address_in(first, partition))
+    }
+
+    /// Returns the hosts whose credit may change. Any change would withdraw the request of a recall.
+    fn unrecalled(&self) -> impl Iterator<Item = Address> {
+        self.addresses().filter(|address| !self.recalled.contains_key(address))
     }
 }
 
@@ -86,11 +95,8 @@ impl Spread {
         }
     }
 
-    pub(super) fn note_exhausted(&mut self, address: Address, id: ConsumerId, number: u64) {
-        let exhausting = self.consumers.get_mut(&id).and_then(|consumer| consumer.exhausting.as_mut());
-        if let Some((_, awaited)) = exhausting.filter(|(asked, _)| *asked == number) {
-            awaited.remove(&address);
-        }
+    pub(super) fn is_recalled(&self, address: Address, id: ConsumerId) -> bool {
+        self.consumers.get(&id).is_some_and(|consumer| consumer.recalled.contains_key(&address))
     }
 
     /// Returns whether a consumer has got all that its hosts had for it.
@@ -119,6 +125,7 @@ impl Channel {
                 is_waiting: false,
                 granted_for: None,
                 exhausting: None,
+                recalled: BTreeMap::new(),
             });
             // The host of the first partition keeps others from an exclusive consumer.
             let subscription = Subscription { is_exclusive: false, credit: Some(0), ..consumer.subscription.clone() };
@@ -172,7 +179,7 @@ impl Channel {
         let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
         self.spread.last_request += 1;
         consumer.exhausting = Some((self.spread.last_request, consumer.addresses().collect()));
-        for address in consumer.addresses() {
+        for address in consumer.unrecalled() {
             self.links.set_credit(address, id, room.map(|room| room.saturating_sub(consumer.arrived.len())));
             self.links.exhaust(address, id, self.spread.last_request);
         }
@@ -184,8 +191,39 @@ impl Channel {
         consumer.exhausting = None;
         consumer.granted_for = None;
         consumer.may_have_credit = false;
-        for address in consumer.addresses() {
+        for address in consumer.unrecalled() {
             self.links.set_credit(address, id, Some(0));
+        }
+    }
+
+    /// Gives back what a host has sent beyond the credit of a consumer, including what is still on its way.
+    pub(super) fn recall_surplus(&mut self, address: Address, id: ConsumerId) {
+        let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
+        let Entry::Vacant(recall) = consumer.recalled.entry(address) else { return };
+        self.spread.last_request += 1;
+        recall.insert(self.spread.last_request);
+        self.links.set_credit(address, id, Some(0));
+        // Without credit, the host answers at once, and after all that it has sent.
+        self.links.exhaust(address, id, self.spread.last_request);
+        let (surplus, others) = consumer.arrived.drain(..).partition(|(from, _)| *from == address);
+        consumer.arrived = others;
+        consumer.reviewed = 0;
+        for (address, item) in surplus {
+            self.give_back(address, &item);
+        }
+    }
+
+    /// Takes the answer of a host to a request to exhaust a consumer.
+    pub(super) fn note_exhausted(&mut self, address: Address, id: ConsumerId, number: u64) {
+        let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
+        if consumer.recalled.get(&address) == Some(&number) {
+            consumer.recalled.remove(&address);
+            consumer.granted_for = None;
+            if consumer.exhausting.is_some() {
+                self.exhaust_hosts(id);
+            }
+        } else if let Some((_, awaited)) = consumer.exhausting.as_mut().filter(|(asked, _)| *asked == number) {
+            awaited.remove(&address);
         }
     }
 
@@ -212,7 +250,7 @@ impl Channel {
             return;
         }
         consumer.may_have_credit = true;
-        for address in consumer.addresses() {
+        for address in consumer.unrecalled() {
             if !consumer.passed_over.is_empty() && !consumer.passed_over.contains(&address) {
                 continue;
             }
@@ -256,7 +294,7 @@ impl Channel {
                 consumer.passed_over.clear();
             }
         } else if std::mem::take(&mut consumer.may_have_credit) {
-            for address in consumer.addresses() {
+            for address in consumer.unrecalled() {
                 self.links.set_credit(address, id, Some(0));
             }
         }
