@@ -56,7 +56,8 @@ impl QueueService {
         if let Ok(queue) = self.sqs_queue(name) {
             self.until_led(self.partitions_of_topic(queue.topic)).await;
         }
-        self.update_sqs_group(name).await;
+        // So that the other protocols see the queue group at once.
+        let _next_call_does_it = self.update_sqs_group(name).await;
         Ok(())
     }
 
@@ -73,13 +74,14 @@ impl QueueService {
             edit(queue)?;
             Ok::<_, E>(self.check_sqs_moves(action, Some(&before), queue)?)
         };
-        let settings =
-            || self.sqs_queue(name).ok().map(|queue| Declared::Sqs(queue).config(&self.router.image(), None));
-        let before = settings();
+        let settings = |queue: &Arc<SqsQueue>| Declared::Sqs(Arc::clone(queue)).config(&self.router.image(), None);
+        let before = self.sqs_queue(name).ok();
         self.change_sqs(action, Access::topic(AlterConfigs, name), about, &|image| edited(image, name, &checked))
             .await?;
-        if settings() != before {
-            self.update_sqs_group(name).await;
+        let after = self.sqs_queue(name).ok();
+        // A call that has changed nothing may repeat one that has failed here.
+        if after == before || after.as_ref().map(settings) != before.as_ref().map(settings) {
+            self.update_sqs_group(name).await?;
         }
         Ok(())
     }
@@ -139,13 +141,14 @@ impl QueueService {
         }
     }
 
-    /// Creates or reconfigures the queue group at once, so that the other protocols see it. If that fails, the next call does it.
-    async fn update_sqs_group(&self, name: &str) {
-        if let Ok(queue) = self.sqs_queue(name)
-            && let Err(error) = self.sqs_counts(&queue).await
-        {
-            tracing::debug!(queue = name, %error, "the queue group of an SQS queue is not up to date yet");
-        }
+    /// Creates or reconfigures the queue group. Until then, its messages expire by the old settings.
+    async fn update_sqs_group(&self, name: &str) -> Result<()> {
+        let Ok(queue) = self.sqs_queue(name) else { return Ok(()) };
+        self.sqs_counts(&queue).await.map(drop).map_err(|error| {
+            let text =
+                format!("the attributes of queue '{name}' are stored, but do not apply yet; repeat the call: {error}");
+            ApiError::new(ErrorCode::OutcomeUnknown, text)
+        })
     }
 
     /// Commits a change, and waits until all nodes have it. The inner error is that of the plan.
