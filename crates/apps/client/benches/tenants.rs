@@ -6,13 +6,15 @@
 //! |---|---|---|
 //! | `behind` | messages of one tenant (1000000) | the place among the deliveries of another tenant's only message |
 //! | `runs` | tenants, whose messages follow each other (100000; 0 for none) | the rate of a million messages, and the server's memory |
-//! | `mixed` | the same, with the messages of each tenant spread over the log | the same |
+//! | `mixed` | the same, with the messages of each tenant spread evenly over the log | the same |
+//! | `random` | the same, with a random tenant for each message | the same |
 //! | `rate` | seconds (30) | how closely 20 workers follow a rate of 100/s; kill a node meanwhile |
 
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark prints figures")]
 
 mod common;
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -35,9 +37,15 @@ async fn main() -> Result<(), Failure> {
         "behind" => behind(&client, number.unwrap_or(MESSAGES)).await,
         "runs" => many(&client, |at| (tenants > 0).then(|| at * tenants / MESSAGES)).await,
         "mixed" => many(&client, |at| (tenants > 0).then(|| at * SHUFFLE % MESSAGES * tenants / MESSAGES)).await,
+        "random" => many(&client, |at| (tenants > 0).then(|| random(at) % tenants)).await,
         "rate" => rate(&client, number.unwrap_or(30)).await,
-        _ => Err("behind, runs, mixed or rate, then HOST:PORT".into()),
+        _ => Err("behind, runs, mixed, random or rate, then HOST:PORT".into()),
     }
+}
+
+/// Returns a random number that is the same in every run.
+fn random(seed: usize) -> usize {
+    usize::try_from(BuildHasherDefault::<DefaultHasher>::new().hash_one(seed) >> 32).unwrap()
 }
 
 /// Creates a queue with messages, whose tenants `tenant_of` gives by their numbers.

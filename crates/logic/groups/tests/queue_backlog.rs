@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use highwater_groups::queue::{Answer, Command, Message, Order, Outcome, Priority, QueueConfig, Scan, WorkerId};
 use highwater_groups::queue::{KeyHash, Stats, Tenant, TenantChange, TenantLimits};
-use highwater_types::{Holes, OffsetRange};
+use highwater_types::{Holes, OffsetRange, Timestamp};
 use proptest::prelude::*;
 
 use crate::queue_leader::{Leader, offset};
@@ -119,6 +119,45 @@ fn many_tenants_take_turns_and_are_forgotten_however_their_messages_lie() {
         assert_eq!(backlog.work(), None);
         assert!(!backlog.leader.leases().has_tenants());
         assert!(backlog.read.get() < 200 * TENANTS, "{} offsets were read", backlog.read.get());
+    }
+}
+
+/// Returns how often the log is read while 2,000 tenants are served whose messages are spread over it.
+fn passes_over_the_log(change: impl Fn(Message) -> Message) -> u64 {
+    const COUNT: u64 = 20_000;
+    let config = QueueConfig { look_ahead: 100, ..QueueConfig::default() };
+    let mut backlog = Backlog::new(config, COUNT, |at| change(of_tenant(at, 1 + at * 7_919 % COUNT / 10)));
+    assert_eq!(std::iter::from_fn(|| backlog.work()).count() as u64, COUNT);
+    backlog.read.get().div_ceil(COUNT)
+}
+
+#[test]
+fn the_log_is_not_read_again_for_each_tenant_that_runs_short() {
+    assert_eq!(passes_over_the_log(|plain| plain), 2, "the index and the cursor are enough");
+    let passes = passes_over_the_log(|plain| Message { expires_at: Some(Timestamp::MAX), ..plain });
+    assert!(passes <= 8, "{passes} passes");
+}
+
+#[test]
+fn single_messages_of_tenants_come_once_and_in_order_with_any_window_and_a_new_leader() {
+    const COUNT: u64 = 6_000;
+    let tenant = |at: u64| 1 + (at * at % 6_007 + at) % 600;
+    // Every tenth message needs a scan.
+    let expiry = |at: u64| at.is_multiple_of(10).then_some(Timestamp::MAX);
+    for entries_max in [1_024, 2_600, 100_000] {
+        let config = QueueConfig { look_ahead: 20, entries_max, ..QueueConfig::default() };
+        let mut backlog =
+            Backlog::new(config, COUNT, |at| Message { expires_at: expiry(at), ..of_tenant(at, tenant(at)) });
+        let mut last = std::collections::BTreeMap::new();
+        for number in 0..COUNT {
+            if number == COUNT / 3 {
+                let _ = backlog.leader.crash();
+            }
+            let at = backlog.work().unwrap();
+            assert!(last.insert(tenant(at), at) < Some(at), "offset {at} is late in a window of {entries_max}");
+        }
+        assert_eq!(backlog.work(), None);
+        assert!(!backlog.leader.leases().has_tenants());
     }
 }
 

@@ -235,7 +235,7 @@ impl ActiveGroup {
                 self.take_in(decision, batch);
             }
             (Scanned::Indexed(Indexed { index, tenants, foreign }, bytes), _) => {
-                self.leases.offer_index(queue, &index, &tenants, bytes);
+                self.leases.offer_index(queue, &index, &tenants, bytes, context);
                 self.leases.offer_foreign(queue, &foreign, context);
                 let pause = if self.leases.has_tenants() { INDEX_PAUSE_FOR_TENANTS } else { INDEX_PAUSE };
                 self.indexes_after = (index.end() >= self.indexing_to).then(|| now + pause);

@@ -40,10 +40,22 @@ fn ranges_of<'a>((start, block): (&Offset, &'a Block)) -> impl Iterator<Item = O
     let (mut rest, mut end) = (&*block.encoded, *start);
     std::iter::from_fn(move || {
         rest.first()?;
-        let start = end.saturating_add(take_number(&mut rest).ok()?);
-        end = start.saturating_add(take_number(&mut rest).ok()?);
+        let start = end.saturating_add(take_length(&mut rest)?);
+        end = start.saturating_add(take_length(&mut rest)?);
         Some(OffsetRange { start, end })
     })
+}
+
+/// Splits off the length of a gap or a range. Where there are many ranges, most lengths have one byte.
+#[inline]
+fn take_length(rest: &mut &[u8]) -> Option<u64> {
+    if let Some((&byte, after)) = rest.split_first()
+        && byte < 0x80
+    {
+        *rest = after;
+        return Some(byte.into());
+    }
+    take_number(rest).ok()
 }
 
 impl RangeSet {

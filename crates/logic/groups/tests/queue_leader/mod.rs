@@ -90,7 +90,7 @@ impl Leader {
             match leases.next_to_index(queue, context) {
                 Some(range) => {
                     let scan = read(range);
-                    leases.offer_index(queue, &PriorityIndex::of_scan(&scan), &TenantRuns::of_scan(&scan), 0);
+                    leases.offer_index(queue, &PriorityIndex::of_scan(&scan), &TenantRuns::of_scan(&scan), 0, context);
                 }
                 None => {
                     let (ahead, range) = leases.next_scan_ahead(queue, context)?;

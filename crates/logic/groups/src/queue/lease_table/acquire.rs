@@ -140,6 +140,7 @@ impl LeaseTable {
         if let Some(slot) = self.slots.get(offset) {
             self.tenants.deliver(slot);
         }
+        self.add_known(view);
         self.take_token(view);
         selected.push(offset);
     }

@@ -74,8 +74,15 @@ impl LeaseTable {
     }
 
     /// Takes the index of a part of the log, which has a size of `bytes`.
-    pub fn offer_index(&mut self, queue: &Queue, index: &PriorityIndex, runs: &TenantRuns, bytes: u64) {
-        self.offer_runs(queue, runs);
+    pub fn offer_index(
+        &mut self,
+        queue: &Queue,
+        index: &PriorityIndex,
+        runs: &TenantRuns,
+        bytes: u64,
+        context: &Context,
+    ) {
+        self.offer_runs(View { queue, context }, runs);
         let (offsets_before, bytes_before) = self.backlog.unrecorded;
         let offsets = index.end().records_since(self.backlog.unscanned.end().max(self.cursor));
         self.backlog.unrecorded = (offsets_before.saturating_add(offsets), bytes_before.saturating_add(bytes));

@@ -27,7 +27,8 @@ impl LeaseTable {
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
         let has_returned = self.key_index.as_ref().is_some_and(|index| index.has_returned());
         let dropping = (has_returned || self.has_surplus_dead(view)).then_some(context.now);
-        [expiry, delay, due, probe, dropping, self.next_token_at(view)].into_iter().flatten().min()
+        let known = self.awaits_known(view).then_some(context.now);
+        [expiry, delay, due, probe, dropping, known, self.next_token_at(view)].into_iter().flatten().min()
     }
 
     /// Handles a bounded number of the events that are due.

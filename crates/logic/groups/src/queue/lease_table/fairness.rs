@@ -1,16 +1,18 @@
 //! Fairness over the whole backlog. When the look-ahead is full, the messages of tenants that have few deliverable ones are
-//! scanned ahead of their turn.
+//! scanned ahead of their turn, unless the index knows all about them.
 //!
 //! Invariants:
 //! - Nothing is scanned ahead in a queue that is ordered by key. There the cursor goes on instead, as far as the window
 //!   allows.
-//! - Scanning ahead only adds slots. The cursor passes every offset later, so a wrong index delays but loses nothing.
+//! - Scanning ahead only adds slots. The cursor passes every offset later, so an incomplete index delays but loses nothing.
 
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
+use super::slots::TenantIndex;
 use super::step::View;
-use crate::queue::{Context, Order, Queue, Scan, TenantRuns};
+use crate::queue::tenant_runs::Run;
+use crate::queue::{Context, Message, Order, Queue, Scan, TenantRuns};
 
 impl LeaseTable {
     /// Returns whether any message that is tracked has a tenant.
@@ -49,23 +51,62 @@ impl LeaseTable {
             return;
         }
         self.tenants.passed(queue.first_unfinished(self.cursor));
+        let wanting = self.tenants.wanting_in(scan.range);
         for message in &scan.messages {
-            let Some(tenant) = self.tenants.wants(message.tenant, message.offset, scan.range.start) else { continue };
-            self.add_scanned(View { queue, context }, message, scan.record_bytes);
-            self.slots.mark_ahead(message.offset, true);
-            self.tenants.scanned_to(tenant, message.offset.saturating_add(1));
+            let Some(&tenant) = wanting.get(&message.tenant) else { continue };
+            if !self.tenants.wants(tenant, message.offset) {
+                continue;
+            }
+            self.add_ahead(View { queue, context }, tenant, message, scan.record_bytes);
         }
         self.tenants.scanned(scan.range);
+        if scan.range.start < self.backlog.swept_to {
+            self.tenants.begin_pass();
+        }
         self.backlog.swept_to = scan.range.end;
         self.backlog.scanned_to = self.backlog.scanned_to.max(scan.range.end);
     }
 
-    /// Takes the tenants of a part of the log that was indexed.
-    pub(super) fn offer_runs(&mut self, queue: &Queue, runs: &TenantRuns) {
-        for (tenant, run) in runs.iter() {
-            let start = queue.first_unfinished(run.start.max(self.cursor));
-            self.tenants.add_run(tenant, OffsetRange::new(start.min(run.end), run.end));
+    /// Takes the next message of a tenant's backlog.
+    fn add_ahead(&mut self, view: View<'_>, tenant: TenantIndex, message: &Message, bytes: u64) {
+        if message.offset >= self.cursor {
+            self.tenants.expect(tenant);
+            self.add_scanned(view, message, bytes);
+            self.slots.mark_ahead(message.offset, true);
         }
+        let mut next = message.offset.saturating_add(1);
+        // After a purge, the rest of its backlog must not be passed one message at a time.
+        if self.slots.get(message.offset).is_none() {
+            next = view.queue.first_unfinished(next.max(self.cursor));
+        }
+        self.tenants.scanned_to(tenant, next);
+    }
+
+    /// Returns whether a known message may be next, and the window has room for it.
+    pub(super) fn awaits_known(&self, view: View<'_>) -> bool {
+        self.tenants.is_known_next() && self.weight(view) < room_ahead(view)
+    }
+
+    /// Takes known messages until the next one in order has a slot.
+    pub(super) fn add_known(&mut self, view: View<'_>) {
+        while self.awaits_known(view) {
+            for (tenant, message) in self.tenants.take_known(room_ahead(view) - self.weight(view)) {
+                self.add_ahead(view, tenant, &message, 0);
+            }
+        }
+    }
+
+    /// Takes the tenants of a part of the log that was indexed.
+    pub(super) fn offer_runs(&mut self, view: View<'_>, runs: &TenantRuns) {
+        // Messages in order are not taken ahead, and the index may be from before the queue got a time to live.
+        let uses_known = self.order == Order::None && view.config().ttl_ms.is_none();
+        let open_part = |run: Run| {
+            let run = if uses_known { run } else { Run::Range(run.range()) };
+            run.from(view.queue.first_unfinished(run.range().start.max(self.cursor)))
+        };
+        let open: Vec<_> = runs.iter().filter_map(|(tenant, run)| Some((tenant, open_part(run)?))).collect();
+        self.tenants.add_runs(&open);
+        self.add_known(view);
     }
 
     /// Lets the tenants see the time of a step, and forgets those whose last messages the cursor has passed.
@@ -74,6 +115,7 @@ impl LeaseTable {
         if self.tenants.is_any_wanting() {
             self.tenants.scanned(OffsetRange::new(Offset::ZERO, self.cursor));
         }
+        self.add_known(view);
     }
 
     /// Notes that the cursor has passed a range.

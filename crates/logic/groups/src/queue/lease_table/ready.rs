@@ -4,22 +4,22 @@
 //! - Among the messages of a tenant, a higher priority goes first, and within a priority the lowest offset.
 //! - A message that is inserted with a turn waits until that many messages of its tenant have left, or no other is left.
 
-use std::cmp::Reverse;
+mod by_offset;
+
 use std::collections::BTreeMap;
 
 use highwater_types::Offset;
 
-use super::pages::OffsetSet;
 use super::slots::{Slot, TenantIndex};
 use crate::queue::ids::Priority;
+use by_offset::ByOffset;
 
 /// The first message of a priority.
 pub(super) type Head = (Priority, Offset);
 
 #[derive(Debug, Default)]
 pub(super) struct ReadyMessages {
-    /// One set for all tenants, because a set for each would take several times the memory.
-    by_offset: OffsetSet<(TenantIndex, Reverse<Priority>)>,
+    by_offset: ByOffset,
     by_turn: BTreeMap<(TenantIndex, u64, Offset), Priority>,
     turns: BTreeMap<Offset, u64>,
     /// By priority, up to the highest that was seen.
@@ -33,7 +33,7 @@ impl ReadyMessages {
             self.turns.insert(slot.offset, turn);
             self.by_turn.insert((slot.tenant, turn, slot.offset), slot.priority);
         } else {
-            self.by_offset.insert((slot.tenant, Reverse(slot.priority)), slot.offset);
+            self.by_offset.insert(slot.tenant, slot.priority, slot.offset);
         }
         let level = usize::from(slot.priority.get());
         self.counts.resize(self.counts.len().max(level + 1), 0);
@@ -46,12 +46,17 @@ impl ReadyMessages {
     pub(super) fn remove(&mut self, slot: &Slot) -> bool {
         let was_ready = match self.turns.remove(&slot.offset) {
             Some(turn) => self.by_turn.remove(&(slot.tenant, turn, slot.offset)).is_some(),
-            None => self.by_offset.remove((slot.tenant, Reverse(slot.priority)), slot.offset),
+            None => self.by_offset.remove(slot.tenant, slot.priority, slot.offset),
         };
         if let Some(count) = self.counts.get_mut(usize::from(slot.priority.get())) {
             *count -= usize::from(was_ready);
         }
         was_ready
+    }
+
+    /// Frees the memory of all tenants but the first `count`. They have no messages.
+    pub(super) fn truncate(&mut self, count: usize) {
+        self.by_offset.truncate(count);
     }
 
     /// Returns the highest priority that was seen.
@@ -82,9 +87,7 @@ impl ReadyMessages {
 
     /// Returns the first message of a tenant with this priority or a lower one.
     fn head_from(&self, tenant: TenantIndex, level: u8) -> Option<Head> {
-        let ((found, Reverse(priority)), offset) =
-            self.by_offset.first_from((tenant, Reverse(Priority::of_level(level))))?;
-        (found == tenant).then_some((priority, offset))
+        self.by_offset.first_from(tenant, Priority::of_level(level))
     }
 
     /// Returns a message whose turn has come.

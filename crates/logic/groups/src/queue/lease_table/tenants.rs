@@ -10,12 +10,14 @@
 //! - A tenant is forgotten when it has no messages, and its bucket is full.
 
 mod backlog;
+mod known;
 mod limits;
+mod runs;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::Offset;
 
 use super::bucket::Bucket;
 use super::ready::{Head, ReadyMessages};
@@ -25,6 +27,7 @@ use crate::queue::limits::TICK_EVENTS_MAX;
 use crate::queue::memory::{RUN_BYTES, TENANT_BYTES};
 use crate::queue::{Moment, Priority, Tenant};
 use limits::Rules;
+use runs::Runs;
 
 /// The index of [`Tenant::NONE`], which is never forgotten.
 const UNNAMED: TenantIndex = 0;
@@ -53,10 +56,13 @@ struct State {
     /// The round after that of its last delivery, or of its arrival.
     round: u64,
     bucket: Bucket,
-    /// The ranges beyond the cursor that may hold messages of it without a slot, in order.
-    runs: VecDeque<OffsetRange>,
+    runs: Runs,
     /// True from when over half of its share of the look-ahead is used up until that is filled again.
     is_short: bool,
+    /// True if it has no deliverable message, and more in the backlog.
+    has_run_out: bool,
+    /// True while it has an entry among those whose next message is known.
+    is_coming: bool,
     // Its keys in the three indexes.
     place: Option<Place>,
     timer: Option<Moment>,
@@ -69,6 +75,8 @@ pub(super) struct Tenants {
     free: Vec<TenantIndex>,
     /// All but [`UNNAMED`].
     named: HashMap<Tenant, TenantIndex>,
+    /// The tenant that was used last. It is only a hint, which saves a lookup.
+    recent: TenantIndex,
     /// True once any message has had a tenant.
     has_seen_named: bool,
     ready: ReadyMessages,
@@ -78,8 +86,15 @@ pub(super) struct Tenants {
     timers: BTreeSet<(Moment, TenantIndex)>,
     /// The tenants that are short of deliverable messages, by the start of their backlog.
     wanting: BTreeSet<(Offset, TenantIndex)>,
+    /// The tenants that have no deliverable message, and whose next one is known, by their round and the part of the
+    /// log with that message. An entry may be out of date, but is never too late.
+    coming: BTreeMap<(u64, Offset), Vec<TenantIndex>>,
     /// The latest round in which a message was delivered.
     round: u64,
+    /// The round in which the last pass of scans over the backlog began.
+    round_of_pass: Option<u64>,
+    /// The number of tenants that have run out of deliverable messages.
+    run_out: usize,
     runs: usize,
     rules: Rules,
     /// The latest time at which the bucket of an unknown tenant may have been empty.
@@ -96,12 +111,16 @@ impl Tenants {
             states: vec![State { round: 1, ..State::default() }],
             free: Vec::new(),
             named: HashMap::new(),
+            recent: UNNAMED,
             has_seen_named: false,
             ready: ReadyMessages::default(),
             line: BTreeSet::new(),
             timers: BTreeSet::new(),
             wanting: BTreeSet::new(),
+            coming: BTreeMap::new(),
             round: 0,
+            round_of_pass: None,
+            run_out: 0,
             runs: 0,
             rules: Rules::of(view.queue),
             emptied_at: None,
@@ -251,7 +270,10 @@ impl Tenants {
     }
 
     fn find(&self, id: Tenant) -> Option<TenantIndex> {
-        if id == Tenant::NONE { Some(UNNAMED) } else { self.named.get(&id).copied() }
+        if id == Tenant::NONE {
+            return Some(UNNAMED);
+        }
+        if self.id(self.recent) == id { Some(self.recent) } else { self.named.get(&id).copied() }
     }
 
     /// The caller gives a new tenant a slot or a run.
@@ -291,7 +313,7 @@ impl Tenants {
 
     fn reindex(&mut self, index: TenantIndex) {
         let Some(state) = self.state(index) else { return };
-        let is_unused = index != UNNAMED && state.slots == 0 && state.runs.is_empty();
+        let is_unused = index != UNNAMED && state.slots == 0 && state.runs.first().is_none();
         let timer = if is_unused { self.end_of_memory(state) } else { self.next_token_at(state) };
         let is_in_line = state.ready > 0 && self.room_of(state) > 0;
         let next = if is_in_line { state.next.or_else(|| self.ready.next(index, state.left)) } else { None };
@@ -302,14 +324,18 @@ impl Tenants {
             next,
         });
         let is_short = self.is_short(state);
-        let wants_from = if is_short { state.runs.front().map(|run| run.start) } else { None };
+        let wants_from = if is_short { state.runs.start_of_scan() } else { None };
 
         let Some(state) = self.states.get_mut(index as usize) else { return };
         state.is_short = is_short;
+        self.run_out -= usize::from(state.has_run_out);
+        state.has_run_out = wants_from.is_some() && state.ready == 0;
+        self.run_out += usize::from(state.has_run_out);
         state.next = next;
         move_in(&mut self.line, index, &mut state.place, place);
         move_in(&mut self.timers, index, &mut state.timer, timer);
         move_in(&mut self.wanting, index, &mut state.wants_from, wants_from);
+        self.note_coming(index);
         if is_unused && timer.is_none() {
             self.forget(index);
         }
@@ -326,6 +352,8 @@ impl Tenants {
         if self.named.is_empty() {
             self.free = Vec::new();
             self.named.shrink_to(COUNTED_MAX);
+            self.coming.clear();
+            self.ready.truncate(1);
             self.states.truncate(1);
             self.states.shrink_to(COUNTED_MAX);
         }

@@ -4,14 +4,16 @@
 //! - A run may cover messages of other tenants too. That costs a read of the log, but changes no result.
 //! - A tenant takes messages from a scan only if that began at the start of its backlog or before, so they keep their order.
 
+use std::collections::HashMap;
+
 use highwater_types::{Offset, OffsetRange};
 
+use super::runs::Runs;
 use super::{State, Tenants, UNNAMED};
 use crate::queue::lease_table::slots::TenantIndex;
+use crate::queue::tenant_runs::Run;
 use crate::queue::{Tenant, limits};
 
-/// Messages of a tenant that are closer than this share a run.
-const GAP_MIN: u64 = 256;
 /// All tenants together get this many times the look-ahead. With less, long runs are read many times, each for a few
 /// messages.
 const LOOK_AHEADS: usize = 20;
@@ -19,24 +21,17 @@ const LOOK_AHEADS: usize = 20;
 const SHARE_MIN: usize = 4;
 
 impl Tenants {
-    /// Notes that a range behind all that are known may hold messages of a tenant.
-    pub(in crate::queue::lease_table) fn add_run(&mut self, id: Tenant, run: OffsetRange) {
-        if run.is_empty() {
-            return;
-        }
-        let index = self.find_or_add(id);
-        let Some(state) = self.states.get_mut(index as usize) else { return };
-        match state.runs.back_mut() {
-            Some(last) if run.start.records_since(last.end) < GAP_MIN => last.end = last.end.max(run.end),
-            Some(_) => {
-                state.runs.push_back(run);
-                self.runs += 1;
-            }
-            None => {
-                // Most tenants never have a second run.
-                state.runs.reserve_exact(1);
-                state.runs.push_back(run);
-                self.runs += 1;
+    /// Notes that ranges behind all that are known may hold messages of their tenants.
+    pub(in crate::queue::lease_table) fn add_runs(&mut self, runs: &[(Tenant, Run)]) {
+        // In two short loops the CPU fetches the memory of several tenants at the same time.
+        let indexes: Vec<TenantIndex> = runs.iter().map(|(id, _)| self.find_or_add(*id)).collect();
+        for (index, (_, run)) in indexes.into_iter().zip(runs) {
+            let Some(state) = self.states.get_mut(index as usize) else { continue };
+            let before = state.runs.len();
+            state.runs.add(*run);
+            self.runs = self.runs + state.runs.len() - before;
+            // Its first run is new, or has grown.
+            if state.runs.len() == 1 {
                 self.review(index);
             }
         }
@@ -44,9 +39,15 @@ impl Tenants {
 
     /// Forgets all runs, except for a range in which no message has a tenant.
     pub(in crate::queue::lease_table) fn reset_runs(&mut self, without_tenants: OffsetRange) {
-        self.states.iter_mut().for_each(|state| state.runs.clear());
+        for state in &mut self.states {
+            state.runs = Runs::default();
+            state.is_coming = false;
+        }
+        self.coming.clear();
         self.runs = 0;
-        self.add_run(Tenant::NONE, without_tenants);
+        if !without_tenants.is_empty() {
+            self.add_runs(&[(Tenant::NONE, Run::Range(without_tenants))]);
+        }
         self.reindex_all();
     }
 
@@ -57,44 +58,53 @@ impl Tenants {
 
     /// Returns whether one of several tenants is short of deliverable messages, and has more in the backlog.
     pub(in crate::queue::lease_table) fn is_any_wanting(&self) -> bool {
-        self.count() > 0 && !self.wanting.is_empty()
+        self.count() > 0 && !(self.wanting.is_empty() && self.coming.is_empty())
     }
 
     /// Returns the part of the log to scan for such tenants. Scans go through the log in one direction, on from the end of
     /// the `last`, so that each serves many tenants and none is passed over for good.
     pub(in crate::queue::lease_table) fn next_scan(&self, last: Offset, floor: Offset) -> Option<OffsetRange> {
-        let first = *self.wanting.range((last, UNNAMED)..).next().or_else(|| self.wanting.first())?;
+        let first = match self.wanting.range((last, UNNAMED)..).next() {
+            Some(further) => *further,
+            None if self.is_pass_due() => *self.wanting.first()?,
+            None => return None,
+        };
         let start = first.0.max(floor);
         let limit = start.saturating_add(limits::SCAN_OFFSETS_MAX);
         let near = self.wanting.range(first..).take_while(|(from, _)| *from < limit);
-        let end = near.filter_map(|(_, index)| Some(self.state(*index)?.runs.front()?.end)).max()?;
+        let end = near.filter_map(|(_, index)| Some(self.state(*index)?.runs.first()?.range().end)).max()?;
         Some(OffsetRange::new(start, end.min(limit).max(start.saturating_add(1))))
     }
 
-    /// Returns the index of a tenant if it wants a message from a scan that began at `start`.
-    pub(in crate::queue::lease_table) fn wants(
-        &self,
-        id: Tenant,
-        offset: Offset,
-        start: Offset,
-    ) -> Option<TenantIndex> {
-        let index = self.find(id)?;
-        let from = self.state(index)?.wants_from?;
-        (start <= from && from <= offset).then_some(index)
+    /// Returns whether the scans may go back in the log for another pass. A tenant uses up one message in a round, so one
+    /// pass in a round keeps up. More of them would read the same records again, each time for fewer tenants.
+    fn is_pass_due(&self) -> bool {
+        self.run_out > 0 || self.round_of_pass != Some(self.round)
+    }
+
+    /// Notes that the scans have gone back in the log.
+    pub(in crate::queue::lease_table) const fn begin_pass(&mut self) {
+        self.round_of_pass = Some(self.round);
+    }
+
+    /// Returns the tenants that want messages, and whose backlog begins in a range. Most messages of a scan belong to
+    /// others, and this small table tells that without the cache misses of a lookup among all tenants.
+    pub(in crate::queue::lease_table) fn wanting_in(&self, range: OffsetRange) -> HashMap<Tenant, TenantIndex> {
+        let wanting = self.wanting.range((range.start, UNNAMED)..).take_while(|(from, _)| *from < range.end);
+        wanting.map(|(_, index)| (self.id(*index), *index)).collect()
+    }
+
+    /// Returns whether a tenant still wants messages, and its backlog begins at an offset or before it.
+    pub(in crate::queue::lease_table) fn wants(&self, index: TenantIndex, offset: Offset) -> bool {
+        self.state(index).and_then(|state| state.wants_from).is_some_and(|from| from <= offset)
     }
 
     /// Notes that all messages of a tenant before an offset are scanned.
     pub(in crate::queue::lease_table) fn scanned_to(&mut self, index: TenantIndex, end: Offset) {
         let Some(state) = self.states.get_mut(index as usize) else { return };
-        while state.runs.pop_front_if(|run| run.end <= end).is_some() {
-            self.runs -= 1;
-        }
-        if let Some(run) = state.runs.front_mut() {
-            run.start = run.start.max(end);
-        }
-        if state.runs.len() * 4 < state.runs.capacity() {
-            state.runs.shrink_to(state.runs.len() * 2);
-        }
+        let before = state.runs.len();
+        state.runs.remove_before(end);
+        self.runs -= before - state.runs.len();
         self.reindex(index);
     }
 
