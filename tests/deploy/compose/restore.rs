@@ -25,6 +25,9 @@ fn three_containers_come_back_from_the_bucket() {
     run("produce orders tea coffee");
     assert_eq!(run("consume orders --group billing -n 1"), "tea\n");
 
+    // The first command would stop the nodes too, but it deletes their logs, which say why an upload has failed.
+    compose.run(&["stop"]);
+    let logs = compose.run(&["logs", "--no-color"]);
     let page = std::fs::read_to_string(root().join("deploy/README.md")).unwrap();
     for line in commands(&page, "### Restore from the bucket") {
         compose.run(&Vec::from_iter(line.strip_prefix("docker-compose ").unwrap().split(' ')));
@@ -32,6 +35,6 @@ fn three_containers_come_back_from_the_bucket() {
 
     await_nodes();
     assert!(run("produce orders cocoa -o json").contains("100000000"), "new records follow a gap");
-    assert_eq!(run("consume orders --exit-at-end"), "tea\ncoffee\ncocoa\n");
+    assert_eq!(run("consume orders --exit-at-end"), "tea\ncoffee\ncocoa\n", "the first cluster has logged:\n{logs}");
     assert_eq!(run("consume orders --group billing -n 2"), "coffee\ncocoa\n");
 }
