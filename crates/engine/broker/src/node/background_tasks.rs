@@ -114,9 +114,12 @@ impl Node {
 
     /// Returns a task that takes the node's place among the others, and then runs until the node stops.
     fn join_cluster(&self, clock: Clock) -> impl Future<Output = ()> + Send + 'static {
-        let (metadata, local, partitions) =
-            (Arc::clone(&self.metadata), Arc::clone(&self.local), Arc::clone(&self.partitions));
-        let (failures, is_ready, stop) = (self.failures.clone(), self.contact.is_ready.clone(), self.tasks.requested());
+        let metadata = Arc::clone(&self.metadata);
+        let local = Arc::clone(&self.local);
+        let partitions = Arc::clone(&self.partitions);
+        let failures = self.failures.clone();
+        let is_ready = self.contact.is_ready.clone();
+        let stop = self.tasks.requested();
         let identity = self.identity;
         async move {
             tokio::pin!(stop);

@@ -43,14 +43,8 @@ pub(super) trait OpenGroup: Send + Sync + 'static {
     /// Gives the Raft group its first members, unless it has some.
     fn bootstrap(&self, voters: &[NodeId]) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
-    /// Does the regular maintenance, by the settings of its topic; `None` if the topic does not exist any more.
-    /// Unless they are current, no records are deleted.
-    fn maintain(
-        &self,
-        settings: Option<TopicSettings>,
-        are_current: bool,
-        defers_checkpoint: bool,
-    ) -> impl Future<Output = Result<(), ReplicaError>> + Send;
+    /// Does the regular maintenance.
+    fn maintain(&self, round: Maintenance) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
     /// Returns whether the next maintenance leaves nothing to do until the log or the settings change, or segments expire.
     fn may_become_idle(&self) -> bool;
@@ -62,6 +56,15 @@ pub(super) trait OpenGroup: Send + Sync + 'static {
     fn shutdown(self) -> impl Future<Output = ()> + Send;
 }
 
+/// What one round of maintenance is based on.
+pub(super) struct Maintenance {
+    /// The settings of the topic; `None` if it does not exist any more.
+    settings: Option<TopicSettings>,
+    /// Unless the settings are current, no records are deleted.
+    has_current_settings: bool,
+    defers_checkpoint: bool,
+}
+
 impl OpenGroup for Partition {
     fn replica(&self) -> &Replica {
         Self::replica(self)
@@ -71,19 +74,15 @@ impl OpenGroup for Partition {
         self.begin(voters).await
     }
 
-    async fn maintain(
-        &self,
-        settings: Option<TopicSettings>,
-        are_current: bool,
-        defers_checkpoint: bool,
-    ) -> Result<(), ReplicaError> {
-        match defers_checkpoint {
-            true => self.replica().maintain_log().await?,
-            false => Self::maintain(self).await?,
+    async fn maintain(&self, round: Maintenance) -> Result<(), ReplicaError> {
+        if round.defers_checkpoint {
+            self.replica().maintain_log().await?;
+        } else {
+            Self::maintain(self).await?;
         }
         planted::pass(Site::Retention, self.replica().group());
-        let Some(settings) = settings else { return Ok(()) };
-        if !are_current {
+        let Some(settings) = round.settings else { return Ok(()) };
+        if !round.has_current_settings {
             self.limit_timestamps(&settings);
             return Ok(());
         }
@@ -115,7 +114,7 @@ impl OpenGroup for Coordinator {
     }
 
     /// Ignores the settings of the topic: a coordinator purges its entries once they are in its image.
-    async fn maintain(&self, _: Option<TopicSettings>, _: bool, _: bool) -> Result<(), ReplicaError> {
+    async fn maintain(&self, _: Maintenance) -> Result<(), ReplicaError> {
         Self::maintain(self).await
     }
 
@@ -222,8 +221,13 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                 let defers = defers || catch_up.is_some();
                 let is_settled = is_current && !defers && log.is_at_rest() && partition.may_become_idle();
                 deferrals = deferrals.saturating_sub(1);
+                let round = Maintenance {
+                    settings: settings.clone(),
+                    has_current_settings: is_current,
+                    defers_checkpoint: defers,
+                };
                 // On the heap, like the shutdown, so that an idle partition does not hold its memory.
-                Box::pin(partition.maintain(settings.clone(), is_current, defers)).await?;
+                Box::pin(partition.maintain(round)).await?;
                 let is_settled = is_settled && partition.may_become_idle();
                 self.settled.set(self.id, if is_settled { definition } else { None }, state);
                 let is_idle = is_settled && place.is_among_many();

@@ -62,7 +62,8 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedG
                 return found.add_foreign(offset);
             }
             let tenant = record.map_or(Tenant::NONE, |record| tenant_of(record, &name.tenant_header));
-            found.tenants.add_one(tenant, offset, || name.message_of(record.filter(|_| !may_be_hole)?));
+            let certain = if may_be_hole { None } else { record };
+            found.tenants.add_one(tenant, offset, || name.message_of(certain?));
             let priority = record.map_or(Priority::DEFAULT, priority_of);
             let end = offset.saturating_add(1);
             match runs.last_mut() {

@@ -31,9 +31,13 @@ impl Tenants {
         let mut known = Vec::with_capacity(indexes.len());
         for index in indexes {
             let Some(state) = self.states.get_mut(index as usize) else { continue };
-            let is_waiting = std::mem::take(&mut state.is_coming) && state.ready == 0;
-            let message = state.runs.first().and_then(|run| run.message(state.id));
-            known.extend(message.filter(|_| is_waiting).map(|message| (index, message)));
+            let was_coming = std::mem::take(&mut state.is_coming);
+            if !was_coming || state.ready > 0 {
+                continue;
+            }
+            if let Some(message) = state.runs.first().and_then(|run| run.message(state.id)) {
+                known.push((index, message));
+            }
         }
         known.sort_unstable_by_key(|(_, message)| message.offset);
         known
