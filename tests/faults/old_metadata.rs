@@ -2,10 +2,14 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use std::time::Duration;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
+use highwater_tests::compose::root;
+use highwater_tests::examples::{Kit, installed_or_skip};
 use highwater_tests::http::Http;
 use highwater_tests::run::highwater;
 use highwater_tests::wait::until;
@@ -61,18 +65,70 @@ async fn a_frozen_node_stores_nothing_for_a_schedule_that_was_deleted_meanwhile(
     let other = Http::new(cluster.http_address(1));
     run(&cluster, 1, "topic create ticks -p 1 -r 1");
     run(&cluster, 1, "cluster move ticks --partition 0 --to 3 --wait");
+    run(&cluster, 1, "topic create beats -p 1 -r 1");
+    run(&cluster, 1, "cluster move beats --partition 0 --to 1 --wait");
+    run(&cluster, 1, "schedule set beats clock beat --every 1s");
     run(&cluster, 1, "schedule set ticks gone deleted --every 1s");
     run(&cluster, 1, "schedule set ticks kept remaining --every 1s");
     let log = || run(&cluster, AWAY, "consume ticks --from start --exit-at-end");
     until("the schedules run", async || log().contains("remaining")).await;
     cluster.pause(AWAY);
     call(&other, "DeleteSchedule", &json!({"topic": "ticks", "name": "gone"})).await;
-    // Five occurrences of each fall due meanwhile.
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    // As many occurrences of each schedule fall due meanwhile as a schedule on another node stores.
+    let beats = || run(&cluster, 1, "consume beats --from start --exit-at-end").lines().count();
+    let at_deletion = beats();
+    until("five seconds have passed", async || beats() >= at_deletion + 5).await;
     cluster.resume(AWAY);
     let thawed = Http::new(cluster.http_address(AWAY));
     until("the node knows of the deletion", async || thawed.get("/v1/schedules/ticks/gone").await.status == 404).await;
     until("the other schedule has caught up", async || log().matches("remaining").count() > 5).await;
     let stored = log();
     assert!(stored.matches("deleted").count() + 3 <= stored.matches("remaining").count(), "{stored}");
+}
+
+/// Starts a consumer of AMQP at the node that will be frozen, and returns its output once it is attached.
+fn attach(packages: &Path, cluster: &Cluster, queue: &str) -> (Child, BufReader<ChildStdout>) {
+    let mut command = Command::new("node");
+    command.arg(root().join("tests/amqp10_clients/frozen.cjs")).args([cluster.amqp_address(AWAY), queue]);
+    command.env("NODE_PATH", packages.join("node_modules")).stdout(Stdio::piped());
+    let mut consumer = command.spawn().expect("Node.js starts");
+    let mut output = BufReader::new(consumer.stdout.take().expect("its output is piped"));
+    let mut line = String::new();
+    output.read_line(&mut line).expect("it prints text");
+    assert_eq!(line, "attached\n");
+    (consumer, output)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_consumers_of_a_frozen_node_get_nothing_that_was_sent_after_their_user_was_deleted() {
+    let Some(packages) = installed_or_skip(Kit::Rhea, env!("CARGO_TARGET_TMPDIR")) else { return };
+    let cluster = start().await;
+    let queues = ["q1", "q2", "q3", "q4", "q5", "q6"];
+    for queue in queues {
+        run(&cluster, 1, &format!("amqp declare {queue}"));
+    }
+    let guest = Http::new(cluster.http_address(1));
+    call(&guest, "CreateUser", &json!({"name": "admin", "password": "admin"})).await;
+    let admin = guest.as_user("admin");
+    call(&admin, "CreateUser", &json!({"name": "worker", "password": "a long password"})).await;
+    let all = json!({"configure": ".*", "write": ".*", "read": ".*"});
+    admin.put("/api/permissions/%2F/worker", all).await.is(201);
+    let consumers = tokio::task::block_in_place(|| queues.map(|queue| attach(&packages, &cluster, queue)));
+
+    cluster.pause(AWAY);
+    until("the user is deleted", async || {
+        let status = admin.post("/v1/calls/DeleteUser", json!({"name": "worker"})).await.status;
+        status == 200 || status == 404
+    })
+    .await;
+    for queue in queues {
+        let path = format!("/v1/topics/{queue}/messages");
+        until("the message is stored", async || admin.post(&path, "secret").await.status == 201).await;
+    }
+    cluster.resume(AWAY);
+    for (mut consumer, output) in consumers {
+        let printed = tokio::task::block_in_place(|| std::io::read_to_string(output)).expect("it prints text");
+        assert!(consumer.wait().expect("it ends").success());
+        assert_eq!(printed, "");
+    }
 }

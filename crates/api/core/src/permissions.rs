@@ -113,7 +113,7 @@ impl Service {
     }
 
     /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn, or the node is cut
-    /// off from its cluster and can no longer learn of that.
+    /// off from its cluster and can no longer learn of that. After a freeze, the work rests until the node has learnt of it.
     pub async fn while_allowed<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let mut work = pin!(work);
         let mut withdrawal = None::<BoxFuture<'_, ApiError>>;
@@ -126,8 +126,11 @@ impl Service {
                 }
                 return withdrawal.insert(self.until_disallowed()).as_mut().poll(context).map(Err);
             }
+            // In this order, because the gate opens after the withdrawal has arrived.
+            let is_held = self.client_gate.poll_open(context).is_pending();
             match withdrawal.as_mut().map(|withdrawal| withdrawal.as_mut().poll(context)) {
                 Some(Poll::Ready(error)) => Poll::Ready(Err(error)),
+                _ if is_held => Poll::Pending,
                 _ => work.as_mut().poll(context),
             }
         })

@@ -84,6 +84,8 @@ pub struct Shared {
     pub client_timeout: Duration,
     /// The links between nodes, which also know whether this node is cut off from the others.
     pub peers: Peers,
+    /// While it is closed, the users and rules that this node knows may be out of date, so clients must get nothing.
+    pub client_gate: highwater_net::Gate,
     /// The connections to the client API of other nodes.
     nodes: forward::Nodes,
     pub leaders: forward::KnownLeaders,
@@ -113,6 +115,7 @@ impl Shared {
             shutdown,
             client_timeout,
             peers: node.peers().clone(),
+            client_gate: node.client_gate(),
             nodes: forward::Nodes::new(node, &budgets, &reader_memory),
             reader_memory,
             leaders: forward::KnownLeaders::default(),

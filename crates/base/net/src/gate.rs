@@ -3,7 +3,6 @@
 //! A gate closes by itself unless it is opened again in time. So it is closed when a frozen process continues, whichever of
 //! its tasks runs first.
 
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -52,12 +51,8 @@ impl Gate {
         closes_at_ms == NEVER || self.0.origin.get().is_some_and(|origin| whole_ms(origin.elapsed()) < closes_at_ms)
     }
 
-    /// Resolves when the gate is open.
-    pub async fn until_open(&self) {
-        poll_fn(|context| self.poll_open(context)).await;
-    }
-
-    pub(crate) fn poll_open(&self, context: &Context<'_>) -> Poll<()> {
+    /// Is ready when the gate is open.
+    pub fn poll_open(&self, context: &Context<'_>) -> Poll<()> {
         if self.is_open() {
             return Poll::Ready(());
         }

@@ -74,7 +74,7 @@ use crate::router::Router;
 use crate::runtime;
 use crate::shutdown::Shutdown;
 use crate::transactions::Transactions;
-use highwater_net::Tls;
+use highwater_net::{Gate, Tls};
 
 pub(crate) use contact::ISOLATED_AFTER;
 pub use error::{GroupName, StartError};
@@ -174,6 +174,11 @@ impl Node {
         self.partitions.group_config()
     }
 
+    /// Returns the gate of the clients, which is closed after a freeze until the node has the current metadata.
+    pub fn client_gate(&self) -> Gate {
+        self.contact.gate.clone()
+    }
+
     /// Returns the router, which finds partitions.
     pub fn router(&self) -> &Router {
         &self.router
@@ -210,7 +215,7 @@ impl Node {
                 return;
             }
             let leaving = last_deliveries::ask_others(&self.router, &self.peers).await;
-            self.last_uploads.everywhere(&self.router, &self.peers).await;
+            self.last_uploads.everywhere().await;
             let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace), &leaving).await;
             if left > 0 {
                 tracing::warn!(left, "some Raft groups were not handed over; the other nodes will elect leaders");

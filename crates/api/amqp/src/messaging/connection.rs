@@ -207,6 +207,14 @@ impl Connection {
         })
     }
 
+    /// Returns whether its consumers may get messages. If not, [`Self::ended`] is about to resolve.
+    pub(super) fn may_consume(&self) -> bool {
+        let service = &self.0.vhost.service;
+        service.check_contact("consume").is_ok()
+            && service.has_valid_login(&service.router.image())
+            && refused_consumer(&self.0.vhost, self.0.id).is_none()
+    }
+
     /// Deletes the exclusive queues of the connection.
     pub fn close(self) -> BoxFuture<'static, ()> {
         Box::pin(async move { self.0.vhost.service.topology().drop_queues_of(self.0.id).await })
@@ -228,18 +236,8 @@ async fn until_refused(vhost: &VirtualHost, id: ConnectionId) -> Refusal {
     let service = &vhost.service;
     let mut images = service.controller.image();
     while service.router.image().topology().has_vhost(vhost.name()) {
-        let consumers = locked(&service.state().messaging.connections.open)
-            .get(&id)
-            .filter(|info| info.user.is_some())
-            .map(|info| info.consumers.clone());
-        for consumer in consumers.iter().flatten().filter(|consumer| consumer.queue != REPLY_TO) {
-            let exists = service.router.image().topology().queue(vhost.name(), &consumer.queue).is_some();
-            if exists
-                && let Err(refusal) = vhost.queue_for("consume", Operation::Read, &consumer.queue)
-                && refusal.kind == RefusalKind::AccessRefused
-            {
-                return refusal;
-            }
+        if let Some(refusal) = refused_consumer(vhost, id) {
+            return refusal;
         }
         if images.changed().await.is_err() {
             return ApiError::shutting_down().into();
@@ -276,4 +274,23 @@ impl AmqpService {
             closed.await;
         }
     }
+}
+
+/// Returns the refusal for a consumer of a connection whose client may no longer read its queue.
+fn refused_consumer(vhost: &VirtualHost, id: ConnectionId) -> Option<Refusal> {
+    let service = &vhost.service;
+    let consumers = locked(&service.state().messaging.connections.open)
+        .get(&id)
+        .filter(|info| info.user.is_some())
+        .map(|info| info.consumers.clone())?;
+    for consumer in consumers.iter().filter(|consumer| consumer.queue != REPLY_TO) {
+        let exists = service.router.image().topology().queue(vhost.name(), &consumer.queue).is_some();
+        if exists
+            && let Err(refusal) = vhost.queue_for("consume", Operation::Read, &consumer.queue)
+            && refusal.kind == RefusalKind::AccessRefused
+        {
+            return Some(refusal);
+        }
+    }
+    None
 }

@@ -1,6 +1,7 @@
 //! The subscriptions of this node, and the messages that wait for each subscriber.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -378,6 +379,7 @@ impl Subscriber {
 
     /// Resolves when [`Subscriber::try_next`] may have something. Cancel-safe.
     pub async fn filled(&self) {
+        poll_fn(|context| self.service.client_gate.poll_open(context)).await;
         while let Some(pause) = self.service.consumer_pause() {
             tokio::time::sleep(pause).await;
         }
@@ -399,6 +401,9 @@ impl Subscriber {
     /// # Errors
     /// When the subscriber has lost messages, or the permission for a subscription.
     pub fn try_next(&self) -> Result<Option<Notice>> {
+        if !self.service.client_gate.is_open() {
+            return Ok(None);
+        }
         while let Some(notice) = self.pop()? {
             let Publication { kind, channel, body } = notice.publication();
             let subject =

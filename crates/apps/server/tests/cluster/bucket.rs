@@ -1,5 +1,6 @@
 //! Nodes with different buckets, with none, and with a new one after theirs was lost; and what a stop leaves in it.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use highwater_broker::restore::RestoreOptions;
@@ -14,6 +15,24 @@ use super::harness::{Cluster, Wire, run, until};
 async fn until_health_says(cluster: &Cluster, words: &str) {
     let admin = cluster.client().await.admin();
     until(words, async || format!("{:?}", admin.cluster_health().await).contains(words)).await;
+}
+
+/// Restores a bucket into the first node, and returns how many records each partition has and lacks.
+async fn restore(folder: &Path, new: &Cluster) -> Vec<(u64, usize)> {
+    let bucket = Bucket::open(&Location::directory(folder), BucketOptions::default()).unwrap();
+    let options = RestoreOptions {
+        tier: Tier::new(bucket, 0),
+        disk: Arc::new(OsDisk::new()),
+        data_dir: new.data_dir(1),
+        nodes: 3,
+        replicas_per_node_max: 100,
+        skip: 10,
+        skips_damaged: false,
+        clock: Clock::system(),
+    };
+    let plan = options.restore().await.unwrap();
+    let partitions = plan.topics.iter().filter(|plan| !plan.topic.is_internal()).flat_map(|plan| &plan.partitions);
+    partitions.map(|plan| (plan.records.len(), plan.missing.len())).collect()
 }
 
 #[test]
@@ -80,20 +99,7 @@ fn nodes_that_stop_one_after_the_other_lose_nothing_and_each_new_replica_gets_th
         }
         old.kill(3).await;
 
-        let bucket = Bucket::open(&Location::directory(folder.path()), BucketOptions::default()).unwrap();
-        let options = RestoreOptions {
-            tier: Tier::new(bucket, 0),
-            disk: Arc::new(OsDisk::new()),
-            data_dir: new.data_dir(1),
-            nodes: 3,
-            replicas_per_node_max: 100,
-            skip: 10,
-            skips_damaged: false,
-            clock: Clock::system(),
-        };
-        let plan = options.restore().await.unwrap();
-        let partitions = plan.topics.iter().filter(|plan| !plan.topic.is_internal()).flat_map(|plan| &plan.partitions);
-        assert_eq!(Vec::from_iter(partitions.map(|plan| (plan.records.len(), plan.missing.len()))), [(2, 0); 6]);
+        assert_eq!(restore(folder.path(), &new).await, [(2, 0); 6]);
         new.start_all().await;
         for partition in 0..3 {
             assert_eq!(new.append(&state, partition, b"3").await.get(), 12);
@@ -105,5 +111,26 @@ fn nodes_that_stop_one_after_the_other_lose_nothing_and_each_new_replica_gets_th
             assert!((1..=3).all(|number| new.handle(number, &state, partition).unwrap().record_count() == 3));
         }
         new.stop_all().await;
+    });
+}
+
+#[test]
+fn a_stop_during_an_election_uploads_what_the_lost_leader_has_left() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let mut old = Cluster::of(3, Wire::Memory);
+        old.set("bucket.url", folder.path().to_str().unwrap());
+        old.set("bucket.stop_timeout", "1m");
+        old.set("topic.default_remote_storage", "true");
+        old.start_all().await;
+        let events = old.create_topic("events", 1, 3).await;
+        let manifests = folder.path().join(format!("topics/{}/0", events.id));
+        until("the first round is over, so that records wait for the interval", async || manifests.exists()).await;
+        old.append(&events, 0, b"tea").await;
+        old.until_caught_up(&events, 0).await;
+        let leader = old.leader(&events, 0).await;
+        old.kill(leader).await;
+        old.stop_all().await;
+        assert_eq!(restore(folder.path(), &Cluster::of(3, Wire::Memory)).await, [(1, 0)]);
     });
 }

@@ -62,7 +62,7 @@ const DOUBTFUL_CHECKS_MAX: u32 = 24;
 #[derive(Clone, Debug)]
 pub(super) struct NodeContact {
     peers: Peers,
-    gate: Gate,
+    pub(super) gate: Gate,
     clock: Clock,
     /// Set once the cluster has accepted the node.
     pub(super) is_ready: watch::Sender<bool>,
@@ -134,17 +134,21 @@ impl NodeContact {
             if has_caught_up && doubts.after_freeze.take().is_some() {
                 self.keep_gate_open(&router);
             }
-            let nodes: BTreeSet<NodeId> = router.image().members().map(Member::node).collect();
-            let is_reached = |node: NodeId| node == router.node() || peers.is_connected_both_ways(node);
-            let has_voters = is_majority(&replicas.metadata_members().voters, is_reached);
-            let has_majority = has_voters || is_majority(&nodes, is_reached);
+
+            let has_voters = self.reaches_majority(&router, &replicas.metadata_members().voters);
+            let nodes = router.image().members().map(Member::node).collect();
+            let has_majority = has_voters || self.reaches_majority(&router, &nodes);
             failed_checks = if has_majority { 0 } else { failed_checks.saturating_add(1) };
+
             let is_overdue = doubts.count_check(gate.is_open(), &metadata);
             let old = peers.contact();
-            let must_catch_up = is_overdue || old.refuses_clients() && !has_caught_up;
-            let contact = next_contact(old, failed_checks, must_catch_up && has_voters);
+            let is_returning = old.refuses_clients() && !has_caught_up;
+            // Only the voters can provide the current metadata.
+            let must_catch_up = has_voters && (is_overdue || is_returning);
+            let contact = next_contact(old, failed_checks, must_catch_up);
             log(old, contact, failed_checks);
             peers.set_contact(contact);
+
             // From here on, requests are refused, or there are no voters to wait for.
             if is_overdue || contact.refuses_clients() {
                 doubts.after_freeze = None;
@@ -155,6 +159,10 @@ impl NodeContact {
                 catching_up.set(metadata.wait_until_current().fuse());
             }
         }
+    }
+
+    fn reaches_majority(&self, router: &Router, nodes: &BTreeSet<NodeId>) -> bool {
+        is_majority(nodes, |node| node == router.node() || self.peers.is_connected_both_ways(node))
     }
 
     fn keep_gate_open(&self, router: &Router) {
@@ -176,7 +184,7 @@ fn next_contact(old: Contact, failed_checks: u32, must_catch_up: bool) -> Contac
     }
 }
 
-fn is_majority(nodes: &BTreeSet<NodeId>, is_reached: impl Fn(NodeId) -> bool) -> bool {
+pub(super) fn is_majority(nodes: &BTreeSet<NodeId>, is_reached: impl Fn(NodeId) -> bool) -> bool {
     2 * nodes.iter().filter(|node| is_reached(**node)).count() > nodes.len()
 }
 

@@ -1,7 +1,8 @@
 //! Uploads what waits for the bucket when a node stops, so that a restore after an orderly stop lacks nothing.
 //!
 //! An upload has to be committed, and each stop may be the one that ends a majority. So the node asks the others to upload
-//! what they lead, too, and stays until they have.
+//! what they lead, too, and stays until they have. It asks again after a failure or an election, and until its own replicas
+//! know that their records are uploaded.
 //!
 //! Never: delays a stop by more than `bucket.stop_timeout` in all.
 
@@ -9,21 +10,25 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_metadata::TopicSettings;
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::{ControlRequest, UploadNow, Uploaded};
-use highwater_types::NodeId;
-use tokio::time::timeout;
+use highwater_types::{NodeId, Offset, Term, TopicPartition};
+use tokio::time::{sleep, timeout};
 
 use super::NodeOptions;
-use super::contact::connected_others;
+use super::contact::{connected_others, is_majority};
 use crate::clock::Clock;
-use crate::peer::Peers;
+use crate::partition::PartitionHandle;
+use crate::peer::{Contact, Peers};
+use crate::raft::Replica;
 use crate::restore::Urgency;
 use crate::router::Router;
 
 /// The time after which a node answers that it is not done. It is shorter than the timeout of a request between nodes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -32,48 +37,130 @@ pub(super) struct LastUploads {
     pub(super) records: Urgency,
     /// Asks for the metadata, the groups and the ends of partitions.
     pub(super) state: Urgency,
+    router: Router,
+    peers: Peers,
+    /// The replica of the metadata group.
+    metadata: Replica,
     time_left: Arc<Mutex<Duration>>,
     clock: Clock,
 }
 
 impl LastUploads {
-    pub(super) fn new(options: &NodeOptions) -> Self {
+    pub(super) fn new(router: Router, peers: Peers, metadata: Replica, options: &NodeOptions) -> Self {
         let limit = options.tier.as_ref().map_or(Duration::ZERO, |tier| tier.bucket().options().stop_timeout);
-        let (time_left, clock) = (Arc::new(Mutex::new(limit)), options.clock.clone());
-        Self { records: Urgency::default(), state: Urgency::default(), time_left, clock }
+        Self {
+            records: Urgency::default(),
+            state: Urgency::default(),
+            router,
+            peers,
+            metadata,
+            time_left: Arc::new(Mutex::new(limit)),
+            clock: options.clock.clone(),
+        }
     }
 
     /// Has all nodes upload what waits now.
-    pub(super) async fn everywhere(&self, router: &Router, peers: &Peers) {
+    pub(super) async fn everywhere(&self) {
         let limit = std::mem::take(&mut *self.time_left.lock().unwrap_or_else(PoisonError::into_inner));
         if limit.is_zero() {
             return;
         }
-        let others = connected_others(router, peers);
-        let all = async { tokio::join!(self.here(), join_all(others.into_iter().map(|node| there(peers, node)))) };
         let began = self.clock.instant();
-        let failure = match timeout(limit, all).await {
-            Ok((own, others)) => others.into_iter().chain([own]).find_map(Result::err),
-            Err(_) => Some("the uploads take longer than bucket.stop_timeout".to_owned()),
+        let ends = self.ends_for_upload();
+        let mut reason = "the uploads take longer than bucket.stop_timeout".to_owned();
+        let attempts = async {
+            while let Err(failure) = self.attempt(&ends).await {
+                reason = failure;
+                if self.peers.contact() != Contact::Majority {
+                    return false;
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+            true
         };
-        if let Some(reason) = failure {
+        let is_complete = timeout(limit, attempts).await.unwrap_or(false);
+        if !is_complete {
             tracing::warn!(
                 reason,
-                "the bucket lacks the newest changes until the cluster runs again; the disks have them"
+                "the bucket may lack the newest changes until the cluster runs again; the disks have them"
             );
         }
         *self.time_left.lock().unwrap_or_else(PoisonError::into_inner) = limit.saturating_sub(began.elapsed());
-    }
-
-    async fn here(&self) -> Result<(), String> {
-        let (records, state) = tokio::join!(self.records.ask(), self.state.ask());
-        records.and(state)
     }
 
     /// Answers another node that stops.
     pub(super) async fn answer(&self) -> Uploaded {
         let result = timeout(ANSWER_WITHIN, self.here()).await.ok();
         Uploaded { is_over: result.is_some(), failure: result.and_then(Result::err).unwrap_or_default() }
+    }
+
+    /// Returns the offsets below which the records of this node's replicas belong in the bucket.
+    fn ends_for_upload(&self) -> Vec<(TopicPartition, Offset)> {
+        let uploads = |settings: &TopicSettings| settings.tiering().is_some_and(|tiering| tiering.uploads);
+        let partitions = self.partitions_with(uploads);
+        partitions.into_iter().map(|(id, handle)| (id, handle.end_for_upload())).collect()
+    }
+
+    /// Asks each node once, and fails if records below `ends` still wait afterwards.
+    async fn attempt(&self, ends: &[(TopicPartition, Offset)]) -> Result<(), String> {
+        let others = connected_others(&self.router, &self.peers).into_iter().map(|node| there(&self.peers, node));
+        let (own, others) = tokio::join!(self.here(), join_all(others));
+        own?;
+        others.into_iter().collect::<Result<(), String>>()?;
+        for (id, end) in ends {
+            let Some(handle) = self.router.open_partition(*id) else { continue };
+            if handle.remote_part().offsets.end < *end {
+                return Err(format!("{} has records that are not uploaded", handle.replica().group()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Uploads what this node leads. That counts only if no leader has changed, because nobody uploads between two leaders.
+    async fn here(&self) -> Result<(), String> {
+        let before = self.terms();
+        let (records, state) = tokio::join!(self.records.ask(), self.state.ask());
+        records?;
+        state?;
+        if before? != self.terms()? {
+            return Err("a leader has changed during the uploads".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the terms of the Raft groups whose leaders upload, or fails while one of them elects its leader.
+    fn terms(&self) -> Result<Vec<Term>, String> {
+        let uses_bucket = |settings: &TopicSettings| settings.tiering().is_some() || settings.is_copied();
+        let partitions = self.partitions_with(uses_bucket);
+        let coordinators = self.router.open_coordinators();
+        let mut replicas = vec![&self.metadata];
+        replicas.extend(partitions.iter().map(|(_, handle)| handle.replica()));
+        replicas.extend(coordinators.iter().map(|(_, handle)| handle.replica()));
+        if let Some(electing) = replicas.iter().find(|replica| self.is_electing(replica)) {
+            return Err(format!("{} has no leader", electing.group()));
+        }
+        Ok(replicas.iter().map(|replica| replica.current_leadership().term).collect())
+    }
+
+    /// Returns whether a Raft group lacks a leader that can upload, although it has the voters to elect one.
+    fn is_electing(&self, replica: &Replica) -> bool {
+        let led = replica.current_leadership();
+        let has_leader = if led.is_leader {
+            led.serves_writes && replica.is_in_touch()
+        } else {
+            led.leader.is_some_and(|leader| self.peers.is_connected(leader))
+        };
+        if has_leader {
+            return false;
+        }
+        let voters = replica.members().voters;
+        let is_reached = |node: NodeId| node == replica.node() || self.peers.is_connected(node);
+        voters.contains(&replica.node()) && is_majority(&voters, is_reached)
+    }
+
+    fn partitions_with(&self, is_wanted: impl Fn(&TopicSettings) -> bool) -> Vec<(TopicPartition, PartitionHandle)> {
+        let image = self.router.image();
+        self.router.open_partitions_where(|id, _| image.topic_by_id(id.topic).is_some_and(|it| is_wanted(&it.settings)))
     }
 }
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use highwater_metadata::TopicSettings;
 use highwater_storage::EntryKind;
 use highwater_tier::{Catalog, Change, Folder, Name, Step, TierError};
-use highwater_types::{LogIndex, Term, wire};
+use highwater_types::{LogIndex, Offset, Term, wire};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ pub(crate) enum OffloadError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error("the batch at offset {0} is damaged on disk, so it is not uploaded")]
-    Damaged(highwater_types::Offset),
+    Damaged(Offset),
     #[error("the list of the partition's objects cannot be changed: {0}")]
     NotCommitted(#[from] DeleteError),
 }
@@ -87,6 +87,11 @@ impl PartitionHandle {
     pub(crate) fn has_objects(&self) -> bool {
         let catalog = self.reader.catalog.lock();
         !catalog.spans.is_empty() || !catalog.garbage.is_empty() || catalog.pending.is_some()
+    }
+
+    /// Returns the offset below which records can be uploaded now.
+    pub(crate) fn end_for_upload(&self) -> Offset {
+        self.reader.end_for_upload()
     }
 
     /// Does one round, with at most one upload of records. Returns whether another one should follow at once.

@@ -88,6 +88,8 @@ pub(super) struct Deliveries {
     /// Direct replies, to which no prefetch applies.
     uncounted: VecDeque<(Address, Item)>,
     quota_pause: Option<Pin<Box<Sleep>>>,
+    /// True from a freeze of the node until the permissions of the consumers are checked again.
+    needs_check: bool,
     /// True while the client takes no deliveries.
     pub(super) is_suspended: bool,
     /// The consumers that wait for [`Event::Drained`].
@@ -361,12 +363,22 @@ impl Channel {
         Some(Event::Deliver { consumer: tag, delivery: self.pass_on(address, item, needs_ack, permit) })
     }
 
-    /// Returns whether deliveries have to wait for the client's quota. Other channels may have used it up.
+    /// Returns whether deliveries have to wait for the current rules, or for the client's quota. Other channels may have
+    /// used it up.
     fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
-        let Deliveries { quota_pause, counted, uncounted, .. } = &mut self.deliveries;
+        let Deliveries { quota_pause, needs_check, counted, uncounted, .. } = &mut self.deliveries;
         if counted.is_empty() && uncounted.is_empty() && self.streams.is_empty() && !self.spread.has_messages() {
             return false;
         }
+        if self.service.client_gate.poll_open(context).is_pending() {
+            *needs_check = true;
+            return true;
+        }
+        // The task that closes the connection may not have run yet.
+        if *needs_check && !self.connection.may_consume() {
+            return true;
+        }
+        *needs_check = false;
         while quota_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
             *quota_pause = self.service.consumer_pause().map(|pause| Box::pin(sleep(pause)));
             if quota_pause.is_none() {
