@@ -89,3 +89,28 @@ test("the addresses of RabbitMQ make no queue", async () => {
   const [context] = await once(connect(1).open_receiver("/queues/missing"), "receiver_error");
   assert.equal(context.receiver.error.condition, "amqp:not-found");
 });
+
+for (const [how, leave] of Object.entries({
+  detaches: (receiver) => receiver.close(),
+  closes: (receiver) => receiver.connection.close(),
+  vanishes: (receiver) => receiver.connection.socket.destroy(),
+})) {
+  test(`a group keeps its order when its consumer ${how} and another one waits`, async () => {
+    const queue = `group-${how}`;
+    const numbers = [0, 1, 2, 3, 4, 5];
+    for (const body of numbers) await send(queue, { body, group_id: "anna" });
+    await send(queue, { body: "without a group" });
+    const first = await receiverOf(queue);
+    await next(first);
+    await next(first);
+    const second = await receiverOf(queue);
+    // The rest of the group has been passed over by then, and waits for the first consumer.
+    assert.equal((await next(second)).message.body, "without a group");
+    const bodies = [];
+    second.on("message", ({ message }) => bodies.push(message.body));
+    second.add_credit(numbers.length);
+    leave(first);
+    while (bodies.length < numbers.length) await once(second, "message");
+    assert.deepEqual(bodies, numbers);
+  });
+}

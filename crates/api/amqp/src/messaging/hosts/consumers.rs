@@ -114,6 +114,12 @@ impl Consumers {
         self.holders.get(&link).is_some_and(|holder| holder.held.lock().messages.contains_key(&offset))
     }
 
+    /// Returns whether a link has messages that one of its consumers has got. Those of a commit count for each consumer.
+    pub(super) fn has_messages(&self, (link, consumer): Key) -> bool {
+        let Some(holder) = self.holders.get(&link) else { return false };
+        !holder.entrusted.is_empty() || holder.held.lock().messages.values().any(|(_, got_by)| *got_by == consumer)
+    }
+
     /// Returns what a consumer has asked for, with its class.
     pub(super) fn get(&self, key: Key) -> Option<(&Subscription, Class)> {
         self.consumers.get(&key).map(|consumer| (&consumer.subscription, consumer.class))

@@ -1,8 +1,9 @@
 //! Message groups: the consumer that has got a message of a group gets the later ones too, for as long as it stays. No I/O.
 //!
 //! A message whose consumer has no room is parked: it stays leased, so that the messages behind it reach other consumers.
+//! A consumer that ends keeps its groups until its messages are settled or returned, so that later ones cannot overtake them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use highwater_api_relay::protocol::LinkId;
@@ -23,6 +24,8 @@ pub(super) type Group = (Class, u32);
 #[derive(Default)]
 pub(super) struct Groups {
     owners: BTreeMap<Group, Key>,
+    /// The owners that have ended.
+    ended: BTreeSet<Key>,
     parked: BTreeMap<Key, VecDeque<(Lease, Arc<Message>)>>,
     parked_count: usize,
     parked_bytes: usize,
@@ -83,8 +86,19 @@ impl Groups {
         tokens
     }
 
-    /// Frees the groups of the consumers that have left.
-    pub(super) fn retain_owners(&mut self, exists: impl Fn(Key) -> bool) {
-        self.owners.retain(|_, owner| exists(*owner));
+    /// Notes that some consumers have ended.
+    pub(super) fn note_ended(&mut self, has_ended: impl Fn(Key) -> bool) {
+        self.ended.extend(self.owners.values().copied().filter(|owner| has_ended(*owner)));
+    }
+
+    /// Frees the groups of the consumers that have ended and have no messages any more. Returns those that were parked for them.
+    pub(super) fn free(&mut self, has_messages: impl Fn(Key) -> bool) -> Vec<AckToken> {
+        let done: Vec<Key> = self.ended.extract_if(.., |owner| !has_messages(*owner)).collect();
+        let mut tokens = Vec::new();
+        for key in done {
+            self.owners.retain(|_, owner| *owner != key);
+            tokens.extend(std::iter::from_fn(|| self.unpark_first(key)));
+        }
+        tokens
     }
 }

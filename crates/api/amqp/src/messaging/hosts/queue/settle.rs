@@ -134,12 +134,13 @@ impl QueueHost<'_> {
     /// Ends a consumer. Its link keeps its messages.
     pub(super) fn cancel(&mut self, key: Key) {
         self.consumers.cancel(key);
-        self.free_groups(key.0);
+        self.groups.note_ended(|owner| owner == key);
     }
 
-    fn free_groups(&mut self, link: LinkId) {
-        self.return_parked(link);
-        self.groups.retain_owners(|key| self.consumers.get(key).is_some());
+    /// Lets other consumers have the groups of those that have ended, as far as that keeps their order.
+    fn free_groups(&mut self) {
+        let parked = self.groups.free(|owner| self.consumers.has_messages(owner));
+        self.settlements.returns.extend(parked.into_iter().map(|token| (token, Outcome::Unsent)));
     }
 
     /// Otherwise they would overtake the earlier messages of their groups that the link gives back.
@@ -157,7 +158,7 @@ impl QueueHost<'_> {
             self.sizes.release(token.offset, true);
             self.settlements.returns.push((token, outcome.clone()));
         }
-        self.free_groups(link);
+        self.groups.note_ended(|owner| owner.0 == link);
     }
 
     /// Returns the outcome of a failed delivery. Counting it needs a record, so that is done only where the count matters.
@@ -194,6 +195,7 @@ impl QueueHost<'_> {
             let pending = self.store.queue.settle(std::mem::take(&mut self.settlements.finals)).await?;
             self.settlements.in_flight.push_back((pending, std::mem::take(&mut self.settlements.receipts)));
         }
+        self.free_groups();
         let returns = std::mem::take(&mut self.settlements.returns);
         self.return_to_queue(returns).await
     }
