@@ -29,20 +29,44 @@ use crate::{Service, locked};
 const BURST: Duration = Duration::from_secs(1);
 /// The longest pause: clients give up on a server that is silent for longer. The rest is paid by the next pause.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The debt at which a node stops storing records for a user. Its clients stop at one pause, so they cannot keep the node
+/// waiting for ever.
+const DEBT_OF_USER_MAX: Duration = PAUSE_MAX.saturating_mul(2);
 /// The interval at which a client that owes more than one pause finds out whether its quota has changed.
 const RECHECK: Duration = Duration::from_secs(1);
 /// The remembered clients; at the limit, those that owe nothing are forgotten.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// The time at which each client will have paid for all that it used.
+/// What each client owes.
 #[derive(Debug, Default)]
-pub(crate) struct Usage(Mutex<HashMap<(QuotaKind, QuotaEntity), Instant>>);
+pub(crate) struct Usage(Mutex<HashMap<(QuotaKind, QuotaEntity), Account>>);
+
+#[derive(Debug)]
+struct Account {
+    /// The time at which the client will have paid for all that it used.
+    paid_at: Instant,
+    /// The limit by which it pays.
+    limit: u64,
+}
+
+impl Account {
+    /// Returns the time until the client has paid. A higher limit shortens it, but a lower one is no reason to lengthen it.
+    fn debt(&mut self, limit: u64, now: Instant) -> Duration {
+        let mut debt = self.paid_at.saturating_duration_since(now);
+        if limit > self.limit && !debt.is_zero() {
+            let micros = debt.as_micros() * u128::from(self.limit) / u128::from(limit);
+            debt = Duration::from_micros(u64::try_from(micros).unwrap_or(u64::MAX));
+            self.paid_at = now + debt;
+        }
+        self.limit = limit;
+        debt
+    }
+}
 
 impl Usage {
     /// Returns the time until a client has paid for all that it used.
-    fn debt(&self, key: &(QuotaKind, QuotaEntity), now: Instant) -> Duration {
-        let paid = locked(&self.0);
-        paid.get(key).map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(now))
+    fn debt(&self, key: &(QuotaKind, QuotaEntity), limit: u64, now: Instant) -> Duration {
+        locked(&self.0).get_mut(key).map_or(Duration::ZERO, |account| account.debt(limit, now))
     }
 
     /// Adds what a client used, and returns how long it has to pause.
@@ -60,18 +84,18 @@ impl Usage {
         now: Instant,
     ) -> Result<Duration, Duration> {
         let cost = Duration::from_micros(amount.saturating_mul(1_000_000) / limit.max(1));
-        let mut paid = locked(&self.0);
-        if paid.len() >= REMEMBERED_MAX {
-            paid.retain(|_, paid_at| *paid_at > now);
+        let mut accounts = locked(&self.0);
+        if accounts.len() >= REMEMBERED_MAX {
+            accounts.retain(|_, account| account.paid_at > now);
         }
-        let known = paid.get(&key).copied().filter(|paid_at| *paid_at + BURST > now);
-        let debt = known.map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(now));
+        let rested = now.checked_sub(BURST).unwrap_or(now);
+        let account = accounts.entry(key).or_insert(Account { paid_at: rested, limit });
+        let debt = account.debt(limit, now);
         if debt > debt_max {
             return Err(debt - debt_max);
         }
-        let paid_at = known.unwrap_or_else(|| now.checked_sub(BURST).unwrap_or(now)) + cost;
-        paid.insert(key, paid_at);
-        Ok(paid_at.saturating_duration_since(now).min(PAUSE_MAX))
+        account.paid_at = account.paid_at.max(rested) + cost;
+        Ok(account.paid_at.saturating_duration_since(now).min(PAUSE_MAX))
     }
 }
 
@@ -115,12 +139,18 @@ impl Service {
         self.impose(self.usage.add((kind, entity), amount() as u64, limit, self.clock.instant()))
     }
 
-    /// Notes the bytes that the node stores for a user. Returns false, and notes nothing, while the user owes two pauses. Its
-    /// clients stop at one, so they cannot keep the node waiting for ever.
+    /// Notes the bytes that the node stores for a user. Returns false, and notes nothing, while the user owes too much.
     pub fn try_charge_user(&self, user: &str, bytes: &dyn Fn() -> usize) -> bool {
         let kind = QuotaKind::ProducerByteRate;
         let Some((entity, limit)) = self.router.image().quota_of(kind, user, "") else { return true };
-        self.usage.add_within(2 * PAUSE_MAX, (kind, entity), bytes() as u64, limit, self.clock.instant()).is_ok()
+        self.usage.add_within(DEBT_OF_USER_MAX, (kind, entity), bytes() as u64, limit, self.clock.instant()).is_ok()
+    }
+
+    /// Returns whether [`Self::try_charge_user`] refuses now.
+    pub fn is_user_over_quota(&self, user: &str) -> bool {
+        let kind = QuotaKind::ProducerByteRate;
+        let Some((entity, limit)) = self.router.image().quota_of(kind, user, "") else { return false };
+        self.usage.debt(&(kind, entity), limit, self.clock.instant()) > DEBT_OF_USER_MAX
     }
 
     /// Returns the part of a pause for which the operation has to wait.
@@ -137,14 +167,15 @@ impl Service {
     /// limit, so larger answers would exceed the quota. For the same reason, a client that owes more gets none.
     pub fn answer_bytes_max(&self) -> Option<usize> {
         let (entity, limit) = self.quota(QuotaKind::ConsumerByteRate)?;
-        let debt = self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), self.clock.instant());
+        let debt = self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), limit, self.clock.instant());
         let bytes = if debt > PAUSE_MAX { 0 } else { limit.saturating_mul(BURST.as_secs()).max(1) };
         Some(usize::try_from(bytes).unwrap_or(usize::MAX))
     }
 
     /// Returns the time until the client has paid for the records that it got.
     pub(crate) fn consumer_debt(&self) -> Duration {
-        let debt = |(entity, _)| self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), self.clock.instant());
+        let debt =
+            |(entity, limit)| self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), limit, self.clock.instant());
         self.quota(QuotaKind::ConsumerByteRate).map_or(Duration::ZERO, debt)
     }
 
@@ -298,6 +329,18 @@ mod tests {
         now += Duration::from_secs(60);
         assert_eq!(usage.add(key(), 1_000, 1_000, now), Duration::ZERO, "a rested client may use one second's worth");
         assert_eq!(usage.add(key(), 1_000_000, 1_000, now), PAUSE_MAX);
+    }
+
+    #[test]
+    fn a_higher_limit_shortens_a_debt_and_a_lower_one_does_not_lengthen_it() {
+        let usage = Usage::default();
+        let now = Clock::system().instant();
+        let key = (QuotaKind::ProducerByteRate, QuotaEntity::default());
+        usage.add(key.clone(), 10_100, 100, now);
+        assert_eq!(usage.debt(&key, 100, now), Duration::from_secs(100));
+        assert_eq!(usage.debt(&key, 1_000, now), Duration::from_secs(10));
+        assert_eq!(usage.debt(&key, 1_000, now + Duration::from_secs(4)), Duration::from_secs(6));
+        assert_eq!(usage.debt(&key, 1, now + Duration::from_secs(5)), Duration::from_secs(5));
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl ScheduleService {
         let now = self.clock.now();
         let mut shown = self.shown(schedule, progress.continues_after(now).max(now))?;
         if shown.problem.is_empty() {
-            shown.problem = self.problem_at_leader(id, &partition, &progress).unwrap_or_default();
+            shown.problem = self.problem_at_leader(id, schedule, &partition, &progress).unwrap_or_default();
         }
         Ok(v1::DescribeScheduleResponse {
             schedule: Some(shown),
@@ -85,6 +85,7 @@ impl ScheduleService {
     fn problem_at_leader(
         &self,
         id: TopicPartition,
+        schedule: &Schedule,
         partition: &PartitionHandle,
         progress: &Progress,
     ) -> Option<String> {
@@ -93,6 +94,14 @@ impl ScheduleService {
             return Some(
                 "its topic has no queue that could finish the last message; create one, or allow overlaps".to_owned(),
             );
+        }
+        if let Some(owner) = &schedule.owner
+            && self.is_user_over_quota(&owner.user)
+        {
+            return Some(format!(
+                "its occurrences wait for the quota producer_byte_rate of user '{}'; raise it, or store less",
+                owner.user
+            ));
         }
         locked(&self.state().problems).get(&id).cloned()
     }

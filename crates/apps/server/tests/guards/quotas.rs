@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use highwater_amqp_wire::Method;
-use highwater_client::{QuotaEntity, QuotaKind};
+use highwater_client::{NewSchedule, QuotaEntity, QuotaKind};
 use highwater_proto::v1;
+use highwater_tests::wait::until;
 use prost::Message as _;
 use serde_json::json;
 use tokio::time::timeout;
@@ -75,4 +76,21 @@ async fn a_consumer_far_ahead_of_its_quota_gets_no_new_stream() {
     sender.send(framed(&request.encode_to_vec())).await.unwrap();
     let status = timeout(Duration::from_secs(20), ended(answer.await)).await.expect("the stream is refused");
     assert!(status.message().contains("ahead of its quota"), "{status:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_waits_for_the_quota_of_its_owner_and_holds_up_no_other() {
+    let node = Node::start(&[]).await;
+    set_quota(&node, QuotaKind::ProducerByteRate, Some(100)).await;
+    for user in [GREEDY, OTHER] {
+        let schedule = NewSchedule::every(TOPIC, user, Duration::from_secs(1)).value(vec![0; 16_000]);
+        node.grpc(user).await.admin().set_schedule(schedule).await.unwrap();
+    }
+    let stored = async |name| node.admin.describe_schedule(TOPIC, name).await.unwrap().stored;
+    until("the other schedule has run three times", async || stored(OTHER).await >= 3).await;
+    assert_eq!(stored(GREEDY).await, 1, "the first message is paid for afterwards");
+    let shown = node.admin.describe_schedule(TOPIC, GREEDY).await.unwrap().schedule;
+    assert!(format!("{:?}", shown.problem).contains("quota producer_byte_rate of user 'greedy'"), "{shown:?}");
+    set_quota(&node, QuotaKind::ProducerByteRate, Some(10 << 20)).await;
+    until("a higher quota ends the wait", async || stored(GREEDY).await > 1).await;
 }
