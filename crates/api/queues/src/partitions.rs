@@ -158,7 +158,10 @@ async fn ask_all<A, F: Future<Output = Result<A>>>(count: u32, ask: impl Fn(u32)
 
 /// Makes a change in every partition, and begins no further one after a failure. Those in flight are awaited, because the
 /// result is a refusal only if none of them did anything.
-async fn change_all<A, F: Future<Output = Result<A>>>(count: u32, change: impl Fn(u32) -> F) -> Result<Vec<A>> {
+pub(crate) async fn change_all<A, F: Future<Output = Result<A>>>(
+    count: u32,
+    change: impl Fn(u32) -> F,
+) -> Result<Vec<A>> {
     let mut partitions = 0..count;
     let mut running = FuturesOrdered::new();
     let mut answers = Vec::new();

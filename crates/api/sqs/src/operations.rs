@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_api_core::forward::done_in_part;
 use highwater_api_core::{ApiError, Result, Service};
 use highwater_api_queues::sqs_queues::{Define, Edit, edited, no_queue};
 use highwater_api_queues::{Counts, Purge, Worker};
@@ -99,11 +100,12 @@ impl SqsOperations {
             };
             let purge = async {
                 let queue = self.0.sqs_queue(name)?;
-                self.0.sqs_worker(&queue)?.call_all(Purge {}).await?;
-                match queue.is_fifo {
-                    true => self.0.commit_sqs(&|image| edited(image, name, &forget)).await?,
-                    false => Ok(()),
+                self.0.sqs_worker(&queue)?.change_all(Purge {}).await?;
+                if !queue.is_fifo {
+                    return Ok(());
                 }
+                let forgotten = self.0.commit_sqs(&|image| edited(image, name, &forget)).await;
+                forgotten.map_err(|error| done_in_part("the messages are deleted", &error))?
             };
             grant.end(self.0.unless_isolated("purge_queue", pin!(purge)).await)
         })

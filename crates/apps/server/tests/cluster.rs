@@ -24,5 +24,6 @@ mod queues;
 mod records;
 mod restart;
 mod scrub;
+mod sqs;
 mod tiered;
 mod transactions;

@@ -10,7 +10,7 @@ use highwater_api_relay::protocol::{Address, Answer, Call, Publication, QueueSta
 use highwater_api_relay::router::{Delay, route_message};
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
-use highwater_routing::refusal::RefusalKind;
+use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
 use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, TopicId, TopicPartition};
 
@@ -239,7 +239,14 @@ async fn call_all(links: &mut Links, queue: &Queue, request: Call) -> Result<Ans
     let mut sum = Answer::default();
     let partitions = links.service().router.image().partition_count_of(queue);
     for partition in 0..partitions {
-        let answer = links.call_queue(queue, partition, request.clone()).await?;
+        let answer = match links.call_queue(queue, partition, request.clone()).await {
+            Err(refusal) if partition > 0 && matches!(request, Call::Purge {}) => {
+                let text =
+                    format!("{partition} of {partitions} partitions are purged, and the rest may not be: {refusal}");
+                return Err(Refusal::new(refusal.kind, text));
+            }
+            answer => answer?,
+        };
         sum.status.add(&answer.status);
         sum.is_refused |= answer.is_refused;
     }

@@ -8,6 +8,7 @@ use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicPartition};
 
 use super::leader::{AtLeader, Head, LeaderCall, answer};
 use super::older::OlderLeader;
+use crate::partitions::change_all;
 use crate::{CALLS_MAX, Worker};
 
 impl Worker {
@@ -38,6 +39,11 @@ impl Worker {
         let calls =
             stream::iter(0..self.topic.partition_count()).map(move |partition| self.call(partition, call.clone()));
         Box::pin(calls.buffered(CALLS_MAX).try_collect())
+    }
+
+    /// Does the same for a change. Its error says if some partitions have made it.
+    pub fn change_all<C: LeaderCall + Clone>(&self, call: C) -> BoxFuture<'_, Result<Vec<C::Reply>>> {
+        Box::pin(change_all(self.topic.partition_count(), move |partition| self.call(partition, call.clone())))
     }
 
     fn head(&self, partition: PartitionId, is_poll: bool) -> Head {
