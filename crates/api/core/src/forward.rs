@@ -25,6 +25,7 @@ use futures_util::future::join_all;
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicPartition};
 use prost::Message;
+use tokio::time::Instant;
 
 pub use self::answers::AnswerReader;
 pub use self::connections::Traffic;
@@ -38,6 +39,10 @@ use crate::{Service, locked};
 /// one or two.
 const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 const SEARCH_PAUSES_MAX: u32 = 100;
+/// The duration from which an attempt counts as slow, and the number of those that end a search. Such an attempt may have
+/// searched in vain itself, for the leader of another partition, and would do so again after each pause.
+const SLOW_ATTEMPT: Duration = SEARCH_PAUSE.saturating_mul(SEARCH_PAUSES_MAX);
+const SLOW_ATTEMPTS_MAX: u32 = 3;
 /// The number of times that a search follows a named leader without a pause.
 const HINTS_AT_ONCE: u32 = 2;
 /// The time limit for another node's answer about a consumer group or a queue group.
@@ -72,6 +77,9 @@ pub struct Search<'a> {
     tried: Option<NodeId>,
     /// The error of the latest attempt, if the search continues.
     error: Option<ApiError>,
+    /// When the latest attempt began. The first one is not timed, because most searches end with it.
+    tried_at: Option<Instant>,
+    slow_attempts: u32,
 }
 
 /// The node to try next.
@@ -126,7 +134,16 @@ impl Service {
     /// Starts the search for the node that answers a request about a partition. Without `may_forward`, only this node
     /// is tried, once.
     pub fn search(&self, partition: TopicPartition, may_forward: bool) -> Search<'_> {
-        Search { service: self, partition, may_forward, pauses: Pauses::default(), tried: None, error: None }
+        Search {
+            service: self,
+            partition,
+            may_forward,
+            pauses: Pauses::default(),
+            tried: None,
+            error: None,
+            tried_at: None,
+            slow_attempts: 0,
+        }
     }
 
     /// Lets the node that leads a partition answer a request: this node with `local`, or the leader by a call.
@@ -210,6 +227,18 @@ impl Search<'_> {
     pub async fn next(&mut self) -> Result<Target> {
         let tried = self.tried.take();
         let Some(error) = self.error.take() else { return Ok(Target::Local) };
+        if self.tried_at.is_some_and(|at| at.elapsed() >= SLOW_ATTEMPT) {
+            self.slow_attempts += 1;
+        }
+        if self.slow_attempts >= SLOW_ATTEMPTS_MAX {
+            return Err(retry_here(error));
+        }
+        let target = self.target_after(tried, error).await?;
+        self.tried_at = Some(self.service.clock.instant());
+        Ok(target)
+    }
+
+    async fn target_after(&mut self, tried: Option<NodeId>, error: ApiError) -> Result<Target> {
         let error = match tried {
             Some(_) => error,
             None => match self.service.leader_of(self.partition, error) {
@@ -252,6 +281,8 @@ impl Search<'_> {
         if let Some(node) = self.tried {
             self.service.leaders.learn::<()>(self.partition, node, &Err(error.clone()));
         }
+        // The time for which the stream has worked was no attempt.
+        self.tried_at = None;
         self.error = Some(error);
         Ok(())
     }
@@ -264,6 +295,8 @@ impl Search<'_> {
     /// Gives the search its full time again, because the node that was found has answered.
     pub fn found(&mut self) {
         self.pauses = Pauses::default();
+        self.tried_at = None;
+        self.slow_attempts = 0;
     }
 }
 

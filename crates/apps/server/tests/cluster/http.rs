@@ -123,3 +123,18 @@ fn every_node_tests_a_webhook_and_lists_the_same_calls() {
         cluster.stop_all().await;
     });
 }
+
+#[test]
+fn a_seek_fails_in_time_while_a_partition_has_no_leader() {
+    with_three(Wire::Memory, async |cluster| {
+        let topic = cluster.create_topic("orders", 1, 1).await;
+        let seek = json!({"topic": "orders", "to": "end"});
+        http(cluster, 1).post("/v1/groups/billing/seek", &seek).await.is(200);
+        let leader = cluster.leader(&topic, 0).await;
+        cluster.kill(leader).await;
+        let other = http(cluster, leader % 3 + 1);
+        until("the coordinator has a leader", async || other.get("/v1/groups/billing").await.status == 200).await;
+        let refused = other.post("/v1/groups/billing/seek", &seek).await;
+        assert!(refused.status == 503 && refused.text.contains("no leader was found"), "{}", refused.text);
+    });
+}
