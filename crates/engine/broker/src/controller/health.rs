@@ -183,6 +183,10 @@ impl<'a> Checks<'a> {
         self.reports.get(&node).is_some_and(|report| report.replicas.is_some())
     }
 
+    fn most_answer(&self, nodes: &[NodeId]) -> bool {
+        2 * nodes.iter().filter(|node| self.answers(**node)).count() > nodes.len()
+    }
+
     /// Returns whether a node is fenced, or not part of the cluster.
     fn is_fenced(&self, node: NodeId) -> bool {
         self.image.member(node).is_none_or(|member| member.is_fenced)
@@ -241,7 +245,13 @@ impl<'a> Checks<'a> {
         let assignments = self.image.partitions().map(|(_, _, assignment)| assignment);
         let held: Vec<&Assignment> = assignments.filter(|assignment| assignment.holds(node)).collect();
         let text = format!("node {node} is being decommissioned and holds {} replicas", held.len());
-        if held.is_empty() || held.iter().any(|assignment| assignment.is_moving()) {
+        let stranded = held.iter().filter(|assignment| !self.most_answer(&assignment.replicas)).count();
+        if stranded > 0 {
+            let text = format!("{text}, {stranded} of which cannot move: most nodes of their partitions do not answer");
+            let advice =
+                "bring these nodes back; if their data is lost, delete the topics, or see `highwater recover cluster`";
+            self.note(Warning, "decommission-stuck", text, advice);
+        } else if held.is_empty() || held.iter().any(|assignment| assignment.is_moving()) {
             self.note(Notice, "node-decommissioning", text, "wait until it is done");
         } else {
             let text = format!("{text}, none of which is moving: no other node can take them now");

@@ -236,6 +236,18 @@ fn a_decommission_that_cannot_go_on_is_told_from_one_that_does() {
 }
 
 #[test]
+fn the_decommission_of_a_dead_node_with_an_only_replica_does_not_advise_to_wait() {
+    let mut image = image();
+    let mut reports = reports();
+    image.replay(&MetadataRecord::NodeStateSet { node: node(3), state: NodeState::Decommissioning, successor: None });
+    assign(&mut image, Assignment { target: Some(vec![node(1)]), generation: 1, ..Assignment::new(vec![node(3)]) });
+    reports.get_mut(&node(3)).unwrap().replicas = None;
+    let found = problems(&image, &reports, &MoveAges::new(), None);
+    let stuck = found.iter().find(|problem| problem.kind == "decommission-stuck").unwrap();
+    assert!(stuck.text.contains("1 of which cannot move") && stuck.advice.contains("bring these nodes back"));
+}
+
+#[test]
 fn a_partition_whose_replicas_are_all_being_rebuilt_needs_a_recovery() {
     let mut reports = reports();
     for replica in reports.values_mut().map(|report| &mut report.replicas.as_mut().unwrap()[1]) {
