@@ -10,7 +10,7 @@ pub mod broadcast {
 pub mod login {
     pub use highwater_api_core::login::{
         CLOCK_SKEW_MAX, CertificateRule, Expulsion, LoginOptions, Mechanism, Password, SESSION_LIFETIME, ScramClient,
-        ScramCredential, Signature, SignatureError, looks_like_token, new_password, random,
+        ScramCredential, Signature, SignatureError, looks_like_token, new_password, random, withdrawn,
     };
     pub use highwater_oidc::{KeySource, Provider, ProviderError, ProviderOptions, Proxy, is_secure_address};
 }

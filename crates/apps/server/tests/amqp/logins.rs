@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use highwater_amqp_wire::{Method, PROTOCOL_HEADER};
-use highwater_net::{KeyFiles, Tls, TlsFiles};
+use highwater_net::{KeyFiles, Port, Tls, TlsFiles, Trust};
 use highwater_routing::table::Table;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use tokio::time::timeout;
 
-use super::harness::{Client, Fixture, declare};
+use super::harness::{Client, Fixture, TIMEOUT, declare};
+use super::session::Session;
 use crate::users::{self, TOPIC};
 
 async fn open(fixture: &Fixture, name: &str, password: &str) -> Client {
@@ -44,6 +46,18 @@ async fn any_password_works_until_the_cluster_has_users() {
     client.expect_channel_error(403, "no-rule").await;
     admin.delete_user("no-rule").await.unwrap();
     client.expect_error(320, "CONNECTION_FORCED").await;
+}
+
+#[tokio::test]
+async fn a_connection_of_amqp_10_that_is_not_opened_yet_ends_with_its_user() {
+    let fixture = Fixture::new().await;
+    let admin = users::create(fixture.server.address()).await;
+    let address = fixture.server.address_of("amqp").unwrap().to_string();
+    let connector = Tls::default().connector(Port { name: "amqp", alpn: None, trust: Trust::Clients });
+    let stream = connector.connect(&address).await.unwrap();
+    let mut unused = Session::log_in(stream, "\0no-rule\0no-rule").await.unwrap();
+    admin.delete_user("no-rule").await.unwrap();
+    timeout(TIMEOUT, unused.ended()).await.expect("the connection is closed");
 }
 
 #[tokio::test]

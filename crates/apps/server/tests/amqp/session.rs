@@ -33,7 +33,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) async fn begin(stream: Stream, login: &str, client_id: Option<&str>) -> Option<Self> {
+    /// Logs in, but does not open the connection.
+    pub(crate) async fn log_in(stream: Stream, login: &str) -> Option<Self> {
         let mut session = Self {
             stream,
             received: Vec::new(),
@@ -49,7 +50,16 @@ impl Session {
         session
             .until(|it| if let Performative::SaslOutcome(code) = it { Some(code == 0) } else { None })
             .await?
-            .then_some(())?;
+            .then_some(session)
+    }
+
+    /// Resolves when the server has ended the connection or the session.
+    pub(crate) async fn ended(&mut self) {
+        while self.next().await.is_some() {}
+    }
+
+    pub(crate) async fn begin(stream: Stream, login: &str, client_id: Option<&str>) -> Option<Self> {
+        let mut session = Self::log_in(stream, login).await?;
         session.write(|out| out.header(PLAIN_HEADER)).await?;
         let desired_capabilities = client_id.iter().map(|_| "sole-connection-for-container".to_owned()).collect();
         let open = Open { container: client_id.unwrap_or("test").to_owned(), desired_capabilities, ..Open::default() };

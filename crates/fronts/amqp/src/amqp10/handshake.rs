@@ -12,6 +12,7 @@ use highwater_routing::limit::Limit;
 use highwater_routing::node_name::node_name;
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::DEFAULT_VHOST;
+use highwater_service::login::withdrawn;
 use highwater_service::messaging::Peer;
 use highwater_service::{RequestHead, Session};
 use highwater_types::NodeId;
@@ -140,7 +141,7 @@ async fn before_first_use<T>((session, _): &Login, next: impl Future<Output = Re
     tokio::select! {
         biased;
         next = within(FIRST_USE_TIMEOUT, next) => next,
-        () = session.ended() => Err(Exception::new(Code::AccessRefused, "the login is no longer valid; log in again").into()),
+        () = session.ended() => Err(Exception::new(Code::AccessRefused, withdrawn().message).into()),
     }
 }
 
