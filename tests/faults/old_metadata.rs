@@ -123,7 +123,7 @@ async fn the_consumers_of_a_frozen_node_get_nothing_that_was_sent_after_their_us
     .await;
     for queue in queues {
         let path = format!("/v1/topics/{queue}/messages");
-        until("the message is stored", async || admin.post(&path, "secret").await.status == 201).await;
+        until("the message is stored", async || admin.post(&path, json!("secret")).await.status == 201).await;
     }
     cluster.resume(AWAY);
     for (mut consumer, output) in consumers {
