@@ -207,12 +207,11 @@ impl Connection {
         })
     }
 
-    /// Returns whether its consumers may get messages. If not, [`Self::ended`] is about to resolve.
-    pub(super) fn may_consume(&self) -> bool {
+    /// Returns whether the client may read the queues of the consumers of a channel.
+    pub(super) fn may_consume(&self, channel: u16) -> bool {
         let service = &self.0.vhost.service;
-        service.check_contact("consume").is_ok()
-            && service.has_valid_login(&service.router.image())
-            && refused_consumer(&self.0.vhost, self.0.id).is_none()
+        service.has_valid_login(&service.router.image())
+            && refused_consumer(&self.0.vhost, self.0.id, |consumer| consumer.channel == channel).is_none()
     }
 
     /// Deletes the exclusive queues of the connection.
@@ -236,7 +235,7 @@ async fn until_refused(vhost: &VirtualHost, id: ConnectionId) -> Refusal {
     let service = &vhost.service;
     let mut images = service.controller.image();
     while service.router.image().topology().has_vhost(vhost.name()) {
-        if let Some(refusal) = refused_consumer(vhost, id) {
+        if let Some(refusal) = refused_consumer(vhost, id, |_| true) {
             return refusal;
         }
         if images.changed().await.is_err() {
@@ -276,17 +275,22 @@ impl AmqpService {
     }
 }
 
-/// Returns the refusal for a consumer of a connection whose client may no longer read its queue.
-fn refused_consumer(vhost: &VirtualHost, id: ConnectionId) -> Option<Refusal> {
+/// Returns the refusal for one of these consumers of a connection, if its client may no longer read its queue.
+fn refused_consumer(
+    vhost: &VirtualHost,
+    id: ConnectionId,
+    is_checked: impl Fn(&ConsumerInfo) -> bool,
+) -> Option<Refusal> {
     let service = &vhost.service;
-    let consumers = locked(&service.state().messaging.connections.open)
-        .get(&id)
-        .filter(|info| info.user.is_some())
-        .map(|info| info.consumers.clone())?;
-    for consumer in consumers.iter().filter(|consumer| consumer.queue != REPLY_TO) {
-        let exists = service.router.image().topology().queue(vhost.name(), &consumer.queue).is_some();
+    let open = locked(&service.state().messaging.connections.open);
+    let consumers = &open.get(&id).filter(|info| info.user.is_some())?.consumers;
+    let checked = consumers.iter().filter(|consumer| is_checked(consumer) && consumer.queue != REPLY_TO);
+    let queues: Vec<String> = checked.map(|consumer| consumer.queue.clone()).collect();
+    drop(open);
+    for queue in &queues {
+        let exists = service.router.image().topology().queue(vhost.name(), queue).is_some();
         if exists
-            && let Err(refusal) = vhost.queue_for("consume", Operation::Read, &consumer.queue)
+            && let Err(refusal) = vhost.queue_for("consume", Operation::Read, queue)
             && refusal.kind == RefusalKind::AccessRefused
         {
             return Some(refusal);

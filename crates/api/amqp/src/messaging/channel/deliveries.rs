@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_api_core::traces::{Delivered, TRACEPARENT};
@@ -18,13 +19,16 @@ use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{Queue, QueueId};
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{FeatureLevel, Offset, Operation, QuotaKind, Timestamp};
+use highwater_types::{FeatureLevel, LogIndex, Offset, Operation, QuotaKind, Timestamp};
 use tokio::time::{Sleep, sleep};
 
 use super::streams::Streamed;
 use super::{Channel, Event, Transaction};
 use crate::messaging::Result;
 use crate::messaging::operate::check_not_stream;
+
+/// The time after which consumers that have lost their permission are checked again, in case it is back.
+const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
 /// The most queues for whose dead letters a `get` or a count waits.
 const REFUSED_QUEUES_MAX: usize = 8;
@@ -87,9 +91,9 @@ pub(super) struct Deliveries {
     counted: VecDeque<(Address, Item)>,
     /// Direct replies, to which no prefetch applies.
     uncounted: VecDeque<(Address, Item)>,
-    quota_pause: Option<Pin<Box<Sleep>>>,
-    /// True from a freeze of the node until the permissions of the consumers are checked again.
-    needs_check: bool,
+    pause: Option<Pin<Box<Sleep>>>,
+    /// The revision of the metadata by which the consumers were last found to be allowed.
+    allowed_by: Option<LogIndex>,
     /// True while the client takes no deliveries.
     pub(super) is_suspended: bool,
     /// The consumers that wait for [`Event::Drained`].
@@ -366,25 +370,34 @@ impl Channel {
     /// Returns whether deliveries have to wait for the current rules, or for the client's quota. Other channels may have
     /// used it up.
     fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
-        let Deliveries { quota_pause, needs_check, counted, uncounted, .. } = &mut self.deliveries;
+        let Deliveries { counted, uncounted, .. } = &self.deliveries;
         if counted.is_empty() && uncounted.is_empty() && self.streams.is_empty() && !self.spread.has_messages() {
             return false;
         }
         if self.service.client_gate.poll_open(context).is_pending() {
-            *needs_check = true;
             return true;
         }
-        // The task that closes the connection may not have run yet.
-        if *needs_check && !self.connection.may_consume() {
-            return true;
-        }
-        *needs_check = false;
-        while quota_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
-            *quota_pause = self.service.consumer_pause().map(|pause| Box::pin(sleep(pause)));
-            if quota_pause.is_none() {
+        while self.deliveries.pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
+            let pause = if self.may_consume() { self.service.consumer_pause() } else { Some(REFUSED_PAUSE) };
+            self.deliveries.pause = pause.map(|pause| Box::pin(sleep(pause)));
+            if pause.is_none() {
                 return false;
             }
         }
+        true
+    }
+
+    /// Returns whether the consumers are allowed by the newest metadata. If not, the connection is about to be closed, but by
+    /// another task, which a delivery must not overtake.
+    fn may_consume(&mut self) -> bool {
+        if self.service.check_contact("consume").is_err() {
+            return false;
+        }
+        let revision = self.service.router.image().revision();
+        if revision != self.deliveries.allowed_by && !self.connection.may_consume(self.info.number) {
+            return false;
+        }
+        self.deliveries.allowed_by = revision;
         true
     }
 
