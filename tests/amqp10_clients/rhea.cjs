@@ -114,3 +114,17 @@ for (const [how, leave] of Object.entries({
     assert.deepEqual(bodies, numbers);
   });
 }
+
+test("a group stays with its consumer although another one with another selector could take it", async () => {
+  const queue = "group-selectors";
+  const numbers = [0, 1, 2, 3];
+  for (const body of numbers) await send(queue, { body, group_id: "anna", application_properties: { number: body } });
+  await send(queue, { body: "not selected", group_id: "anna" });
+  const source = { address: queue, filter: rhea.filter.selector("number >= 0") };
+  const selecting = connect(3).open_receiver({ source, credit_window: 0, autoaccept: false });
+  await once(selecting, "receiver_open");
+  const bodies = [(await next(selecting)).message.body];
+  assert.equal((await next(await receiverOf(queue))).message.body, "not selected");
+  while (bodies.length < numbers.length) bodies.push((await next(selecting)).message.body);
+  assert.deepEqual(bodies, numbers);
+});

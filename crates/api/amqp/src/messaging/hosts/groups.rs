@@ -14,12 +14,14 @@ use super::consumers::{Class, Key};
 
 /// Groups share their consumer if their hashes are the same modulo this, which bounds the memory.
 const BUCKETS: u32 = 4_096;
+/// The most selectors that are evaluated to find the owner for one message.
+const OTHER_OWNERS_MAX: usize = 8;
 /// With so many parked messages or bytes, a queue delivers no further ones.
 const PARKED_MAX: usize = 10_000;
 const PARKED_BYTES_MAX: usize = 8 << 20;
 
-/// Consumers with different selectors cannot share a group, because each must get only what it selects.
-pub(super) type Group = (Class, u32);
+/// A group can have an owner in each class, because a consumer must get only what it selects.
+pub(super) type Group = (u32, Class);
 
 #[derive(Default)]
 pub(super) struct Groups {
@@ -32,12 +34,18 @@ pub(super) struct Groups {
 }
 
 pub(super) fn group_of(message: &Message, class: Class) -> Option<Group> {
-    message.group_hash().map(|hash| (class, hash % BUCKETS))
+    message.group_hash().map(|hash| (hash % BUCKETS, class))
 }
 
 impl Groups {
-    pub(super) fn owner(&self, group: Group) -> Option<Key> {
-        self.owners.get(&group).copied()
+    /// Returns the owner of a message's group: the one in its class, or else one in a class that selects the message too.
+    pub(super) fn owner(&self, group: Group, selects: impl Fn(Class) -> bool) -> Option<Key> {
+        if let Some(owner) = self.owners.get(&group) {
+            return Some(*owner);
+        }
+        let (bucket, _) = group;
+        let mut others = self.owners.range((bucket, Class::MIN)..=(bucket, Class::MAX)).take(OTHER_OWNERS_MAX);
+        others.find(|((_, class), _)| selects(*class)).map(|(_, owner)| *owner)
     }
 
     pub(super) fn assign(&mut self, group: Group, owner: Key) {

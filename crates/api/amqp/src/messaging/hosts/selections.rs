@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use highwater_api_relay::protocol::Subscription;
 use highwater_groups::queue::Message as Head;
-use highwater_routing::selector::{Dialect, Selector};
-use highwater_types::Offset;
+use highwater_routing::message::Message;
+use highwater_routing::selector::{Dialect, Selector, Subject};
+use highwater_types::{Offset, Timestamp};
 use tokio::time::Instant;
 
 use super::consumers::{ALL_MESSAGES, Class};
@@ -79,6 +80,12 @@ impl Selections {
 
     pub(super) fn get(&self, class: Class) -> Option<&Selection> {
         self.by_class.get(&class)
+    }
+
+    /// Returns whether a class would take a message. One whose consumers have ended counts as taking all.
+    pub(super) fn selects(&self, class: Class, message: &Message, now: Timestamp) -> bool {
+        let selector = self.get(class).and_then(|selection| selection.selector.as_ref());
+        selector.is_none_or(|selector| selector.matches(&Subject::of(&message.properties, now)))
     }
 
     pub(super) fn get_mut(&mut self, class: Class) -> Option<&mut Selection> {

@@ -78,7 +78,8 @@ impl QueueHost<'_> {
     /// Returns false if no consumer can take the message.
     fn assign(&mut self, class: Class, lease: &Lease, message: Arc<Message>) -> bool {
         let group = group_of(&message, class);
-        if let Some(owner) = group.and_then(|group| self.groups.owner(group)) {
+        let selects = |other: Class| self.selecting.selections.selects(other, &message, self.service.clock.now());
+        if let Some(owner) = group.and_then(|group| self.groups.owner(group, selects)) {
             let must_wait = self.groups.has_parked(owner) || self.consumers.room(owner) == 0;
             if must_wait || !self.send(owner, lease, Arc::clone(&message)) {
                 self.groups.park(owner, *lease, message);
