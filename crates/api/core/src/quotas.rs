@@ -29,9 +29,6 @@ use crate::{Service, locked};
 const BURST: Duration = Duration::from_secs(1);
 /// The longest pause: clients give up on a server that is silent for longer. The rest is paid by the next pause.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// The debt at which a node stops storing records for a user. Its clients stop at one pause, so they cannot keep the node
-/// waiting for ever.
-const DEBT_OF_USER_MAX: Duration = PAUSE_MAX.saturating_mul(2);
 /// The interval at which a client that owes more than one pause finds out whether its quota has changed.
 const RECHECK: Duration = Duration::from_secs(1);
 /// The remembered clients; at the limit, those that owe nothing are forgotten.
@@ -139,18 +136,25 @@ impl Service {
         self.impose(self.usage.add((kind, entity), amount() as u64, limit, self.clock.instant()))
     }
 
-    /// Notes the bytes that the node stores for a user. Returns false, and notes nothing, while the user owes too much.
+    /// Notes the bytes that the node stores for a user. They may take half of the user's quota, so that neither they nor the
+    /// user's clients can keep the other waiting for ever. Returns false, and notes nothing, if they are too far ahead of that.
     pub fn try_charge_user(&self, user: &str, bytes: &dyn Fn() -> usize) -> bool {
         let kind = QuotaKind::ProducerByteRate;
         let Some((entity, limit)) = self.router.image().quota_of(kind, user, "") else { return true };
-        self.usage.add_within(DEBT_OF_USER_MAX, (kind, entity), bytes() as u64, limit, self.clock.instant()).is_ok()
+        let amount = bytes() as u64;
+        let now = self.clock.instant();
+        if self.usage_by_node.add_within(PAUSE_MAX, (kind, entity.clone()), amount, limit.div_ceil(2), now).is_err() {
+            return false;
+        }
+        self.usage.add((kind, entity), amount, limit, now);
+        true
     }
 
-    /// Returns whether [`Self::try_charge_user`] refuses now.
+    /// Returns whether [`Self::try_charge_user`] refuses now, or is about to.
     pub fn is_user_over_quota(&self, user: &str) -> bool {
         let kind = QuotaKind::ProducerByteRate;
         let Some((entity, limit)) = self.router.image().quota_of(kind, user, "") else { return false };
-        self.usage.debt(&(kind, entity), limit, self.clock.instant()) > DEBT_OF_USER_MAX
+        self.usage_by_node.debt(&(kind, entity), limit.div_ceil(2), self.clock.instant()) > PAUSE_MAX / 2
     }
 
     /// Returns the part of a pause for which the operation has to wait.

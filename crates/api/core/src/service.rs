@@ -96,6 +96,8 @@ pub struct Shared {
     pub logins: login::Logins,
     /// What clients have used of their quotas.
     pub(crate) usage: quotas::Usage,
+    /// The part of it that the node has used on their behalf, as for schedules.
+    pub(crate) usage_by_node: quotas::Usage,
     pub audit: audit::Audit,
     /// The settings of consumer groups.
     pub group_config: highwater_groups::consumer::Config,
@@ -123,6 +125,7 @@ impl Shared {
             barred_users: Default::default(),
             logins: login::Logins::new(options.login),
             usage: quotas::Usage::default(),
+            usage_by_node: quotas::Usage::default(),
             audit,
             group_config: node.group_config(),
             states,

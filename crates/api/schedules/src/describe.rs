@@ -99,7 +99,7 @@ impl ScheduleService {
             && self.is_user_over_quota(&owner.user)
         {
             return Some(format!(
-                "its occurrences wait for the quota producer_byte_rate of user '{}'; raise it, or store less",
+                "the schedules of user '{}' have used up their half of its quota producer_byte_rate; raise that",
                 owner.user
             ));
         }

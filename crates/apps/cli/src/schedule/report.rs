@@ -118,7 +118,7 @@ impl Report for Description {
         table.row(("next", settings.first_time()));
         settings.next.iter().skip(1).for_each(|time| table.row(("then", time)));
         let problem =
-            settings.problem.as_ref().map(|text| format!("\nit stores no messages: {text}\n")).unwrap_or_default();
+            settings.problem.as_ref().map(|text| format!("\nits messages are held up: {text}\n")).unwrap_or_default();
         if self.runs.is_empty() {
             return format!("{}\nno runs yet\n{problem}", table.render(page));
         }

@@ -90,7 +90,21 @@ async fn a_schedule_waits_for_the_quota_of_its_owner_and_holds_up_no_other() {
     until("the other schedule has run three times", async || stored(OTHER).await >= 3).await;
     assert_eq!(stored(GREEDY).await, 1, "the first message is paid for afterwards");
     let shown = node.admin.describe_schedule(TOPIC, GREEDY).await.unwrap().schedule;
-    assert!(format!("{:?}", shown.problem).contains("quota producer_byte_rate of user 'greedy'"), "{shown:?}");
+    assert!(format!("{:?}", shown.problem).contains("half of its quota producer_byte_rate"), "{shown:?}");
     set_quota(&node, QuotaKind::ProducerByteRate, Some(10 << 20)).await;
     until("a higher quota ends the wait", async || stored(GREEDY).await > 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schedules_above_the_quota_of_their_owner_leave_room_for_its_clients() {
+    let node = Node::start(&[]).await;
+    set_quota(&node, QuotaKind::ProducerByteRate, Some(8_000)).await;
+    let admin = node.grpc(GREEDY).await.admin();
+    for number in 0..20 {
+        let schedule = NewSchedule::every(TOPIC, format!("s{number}"), Duration::from_secs(1)).value(vec![0; 8_000]);
+        admin.set_schedule(schedule).await.unwrap();
+    }
+    let waits = async || node.admin.describe_schedule(TOPIC, "s0").await.unwrap().schedule.problem.is_some();
+    until("the schedules wait for the quota", waits).await;
+    node.http(GREEDY).post(PUBLISH, json!("by a client")).await.is(201);
 }

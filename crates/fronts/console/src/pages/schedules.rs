@@ -184,7 +184,7 @@ fn state(schedule: &v1::Schedule, described: &v1::DescribeScheduleResponse) -> M
         }
     };
     html! {
-        @if !schedule.problem.is_empty() { p.notice.warn { "It stores no messages. " (sentence(&schedule.problem)) } }
+        @if !schedule.problem.is_empty() { p.notice.warn { "Its messages are held up. " (sentence(&schedule.problem)) } }
         (figures(&[
             ("Stored", &number(described.stored)),
             ("Missed", &number(described.missed)),
