@@ -12,9 +12,10 @@ use highwater_api_core::Result;
 use highwater_api_core::convert::END;
 use highwater_metadata::Topic;
 use highwater_proto::v1;
-use highwater_types::{TopicName, TopicPartition};
+use highwater_types::{Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
+use crate::partitions::offset_of;
 use crate::{CALLS_MAX, QueueService, Worker};
 
 /// The longest time by which the answer to the change of a topic is delayed.
@@ -98,7 +99,8 @@ impl QueueService {
 
     /// Adds the partitions that lack the queue group to its description. It will begin at their start.
     pub(crate) async fn describe_unvisited(&self, queue: &mut v1::DescribeQueueResponse) -> Result<()> {
-        let count = self.router.topic(&TopicName::new(&queue.topic)?)?.partition_count();
+        let topic = self.router.topic(&TopicName::new(&queue.topic)?)?;
+        let count = topic.partition_count();
         let known: BTreeSet<u32> = queue.partitions.iter().map(|it| it.partition).collect();
         let end_of = |partition| v1::PartitionPosition { partition, position: Some(END), shift: 0 };
         let positions: Vec<_> = (0..count).filter(|number| !known.contains(number)).map(end_of).collect();
@@ -106,10 +108,16 @@ impl QueueService {
             return Ok(());
         }
         let lookup = v1::LookupOffsetsRequest { topic: queue.topic.clone(), positions };
-        for found in self.clone().into_entry_node().lookup_offsets(lookup).await?.offsets {
+        let ends = self.clone().into_entry_node().lookup_offsets(lookup).await?.offsets;
+        let id_of = |number| TopicPartition { topic: topic.id, partition: PartitionId::new(number) };
+        let wanted = ends.iter().filter_map(|it| Some((id_of(it.partition), Offset::from_wire(it.offset)?))).collect();
+        let mut holes = self.cluster_description.holes(wanted).await;
+        for found in ends {
+            let range = OffsetRange::new(offset_of(found.log_start)?, offset_of(found.offset)?);
+            let records = holes.remove(&id_of(found.partition)).unwrap_or_default().records(range);
             // In its first partitions, a share group may also begin at the end.
             let is_added = queue.share_first_partitions.is_none_or(|first| found.partition >= first);
-            let unseen = if is_added { found.offset.abs_diff(found.log_start) } else { 0 };
+            let unseen = if is_added { records } else { 0 };
             let partition = found.partition;
             let log_end = found.offset;
             queue.partitions.push(v1::QueuePartition {

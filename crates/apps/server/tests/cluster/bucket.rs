@@ -9,6 +9,7 @@ use highwater_client::TopicChange;
 use highwater_runtime::clock::Clock;
 use highwater_storage::disk::os::OsDisk;
 use highwater_tier::Tier;
+use serde_json::json;
 
 use super::harness::{Cluster, Wire, run, until};
 
@@ -110,6 +111,11 @@ fn nodes_that_stop_one_after_the_other_lose_nothing_and_each_new_replica_gets_th
             new.until_caught_up(&state, partition).await;
             assert!((1..=3).all(|number| new.handle(number, &state, partition).unwrap().record_count() == 3));
         }
+        let http = super::http::http(&new, 1);
+        let first_only = json!({"topic": "events", "group": "mail", "partition": 0});
+        http.post("/v1/calls/SetQueue", first_only).await.is(200);
+        let waiting = async || http.get("/v1/queues/events/mail").await.is(200)["waiting"] == 6;
+        until("the gaps are no messages, also in the partitions that lack the queue group", waiting).await;
         new.stop_all().await;
     });
 }
