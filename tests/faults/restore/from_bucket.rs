@@ -9,7 +9,7 @@ use highwater_tests::cluster::Cluster;
 use highwater_tests::deploy::{Tools, installed};
 use highwater_tests::run::Outcome;
 use highwater_tests::skip;
-use highwater_tests::wait::Deadline;
+use highwater_tests::wait::{Deadline, until};
 use serde_json::Value;
 
 use super::minio::{Minio, SECRET};
@@ -179,4 +179,26 @@ async fn three_nodes_come_back_as_one_from_an_s3_server() {
         1,
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_warns_only_if_other_nodes_have_ended_without_their_uploads() {
+    const WARNING: &str = "the bucket may lack the newest changes";
+    let bucket = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[("bucket.url", &bucket.path().to_string_lossy())]).await;
+    cluster.start().await;
+    verb(&cluster, &["topic", "create", "events", "-p", "3", "-r", "1", "-c", "remote.storage.enable=true"], "").ok();
+    for id in cluster.ids() {
+        cluster.stop(id).await;
+        assert!(!cluster.log(id).contains(WARNING), "{}", cluster.log_tail(id));
+    }
+
+    cluster.start().await;
+    cluster.stop(3).await;
+    cluster.start_one(3).await;
+    cluster.kill(3);
+    let health = || verb(&cluster, &["cluster", "health"], "").text().to_owned();
+    until("the others miss the node", async || health().contains("is fenced")).await;
+    cluster.stop(1).await;
+    assert!(cluster.log(1).contains("of topic 'events' are down"), "{}", cluster.log_tail(1));
 }

@@ -207,6 +207,11 @@ impl Freshness {
         }
     }
 
+    /// Returns the number of the newest start of another node that this one knows of.
+    pub(super) fn last_start_of(&self, node: NodeId) -> Option<u64> {
+        self.0.file.with(|starts| starts.of(node).iter().map(|mark| mark.number).max())
+    }
+
     /// Answers a node that has sent its marks.
     pub(super) async fn answer(&self, from: NodeId, theirs: &KnownStarts) -> Result<KnownStarts, FileError> {
         if let Err(refusal) = self.0.compare(from, theirs) {

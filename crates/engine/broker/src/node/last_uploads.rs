@@ -6,6 +6,7 @@
 //!
 //! Never: delays a stop by more than `bucket.stop_timeout` in all.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::NodeOptions;
 use super::contact::{connected_others, is_majority};
+use super::freshness::Freshness;
 use crate::clock::Clock;
 use crate::partition::PartitionHandle;
 use crate::peer::{Contact, Peers};
@@ -41,12 +43,21 @@ pub(super) struct LastUploads {
     peers: Peers,
     /// The replica of the metadata group.
     metadata: Replica,
+    freshness: Freshness,
+    /// The nodes that have asked for uploads, and so have made their own, each with the start that ended in this way.
+    stopped: Arc<Mutex<BTreeMap<NodeId, Option<u64>>>>,
     time_left: Arc<Mutex<Duration>>,
     clock: Clock,
 }
 
 impl LastUploads {
-    pub(super) fn new(router: Router, peers: Peers, metadata: Replica, options: &NodeOptions) -> Self {
+    pub(super) fn new(
+        router: Router,
+        peers: Peers,
+        metadata: Replica,
+        freshness: Freshness,
+        options: &NodeOptions,
+    ) -> Self {
         let limit = options.tier.as_ref().map_or(Duration::ZERO, |tier| tier.bucket().options().stop_timeout);
         Self {
             records: Urgency::default(),
@@ -54,6 +65,8 @@ impl LastUploads {
             router,
             peers,
             metadata,
+            freshness,
+            stopped: Arc::default(),
             time_left: Arc::new(Mutex::new(limit)),
             clock: options.clock.clone(),
         }
@@ -79,7 +92,8 @@ impl LastUploads {
             true
         };
         let is_complete = timeout(limit, attempts).await.unwrap_or(false);
-        if !is_complete {
+        let failure = if is_complete { self.lost_partition() } else { Some(reason) };
+        if let Some(reason) = failure {
             tracing::warn!(
                 reason,
                 "the bucket may lack the newest changes until the cluster runs again; the disks have them"
@@ -89,9 +103,27 @@ impl LastUploads {
     }
 
     /// Answers another node that stops.
-    pub(super) async fn answer(&self) -> Uploaded {
+    pub(super) async fn answer(&self, from: NodeId) -> Uploaded {
+        let start = self.freshness.last_start_of(from);
+        self.stopped.lock().unwrap_or_else(PoisonError::into_inner).insert(from, start);
         let result = timeout(ANSWER_WITHIN, self.here()).await.ok();
         Uploaded { is_over: result.is_some(), failure: result.and_then(Result::err).unwrap_or_default() }
+    }
+
+    /// Names a partition that nobody could upload, because most of its nodes have ended without an orderly stop.
+    fn lost_partition(&self) -> Option<String> {
+        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let has_uploaded = |node: NodeId| {
+            let has_stopped = stopped.get(&node) == Some(&self.freshness.last_start_of(node));
+            node == self.router.node() || self.peers.is_connected(node) || has_stopped
+        };
+        for (id, topic, assignment) in self.router.image().partitions() {
+            let replicas: BTreeSet<NodeId> = assignment.replicas.iter().copied().collect();
+            if (topic.is_internal() || uses_bucket(&topic.settings)) && !is_majority(&replicas, has_uploaded) {
+                return Some(format!("most nodes of partition {} of topic '{}' are down", id.partition, topic.name));
+            }
+        }
+        None
     }
 
     /// Returns the offsets below which the records of this node's replicas belong in the bucket.
@@ -130,7 +162,6 @@ impl LastUploads {
 
     /// Returns the terms of the Raft groups whose leaders upload, or fails while one of them elects its leader.
     fn terms(&self) -> Result<Vec<Term>, String> {
-        let uses_bucket = |settings: &TopicSettings| settings.tiering().is_some() || settings.is_copied();
         let partitions = self.partitions_with(uses_bucket);
         let coordinators = self.router.open_coordinators();
         let mut replicas = vec![&self.metadata];
@@ -162,6 +193,10 @@ impl LastUploads {
         let image = self.router.image();
         self.router.open_partitions_where(|id, _| image.topic_by_id(id.topic).is_some_and(|it| is_wanted(&it.settings)))
     }
+}
+
+fn uses_bucket(settings: &TopicSettings) -> bool {
+    settings.tiering().is_some() || settings.is_copied()
 }
 
 async fn there(peers: &Peers, node: NodeId) -> Result<(), String> {

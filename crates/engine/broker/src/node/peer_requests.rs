@@ -122,10 +122,11 @@ impl PeerRequestHandler {
                 Ok(Answer::EntriesCopied(logs.copy(request).await.unwrap_or_default()))
             }
             Some(Ask::CopyEntries(_)) => Err(error(Reason::Refused, "only the nodes of the cluster get entries")),
-            Some(Ask::UploadNow(_)) if from.is_some() => {
-                Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer().await))
+            Some(Ask::UploadNow(_)) => {
+                let from =
+                    from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster ask for uploads"))?;
+                Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer(from).await))
             }
-            Some(Ask::UploadNow(_)) => Err(error(Reason::Refused, "only the nodes of the cluster ask for uploads")),
             Some(Ask::RecordDeliveries(_)) => {
                 let from =
                     from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster announce a stop"))?;

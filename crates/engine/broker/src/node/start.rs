@@ -138,7 +138,8 @@ impl Node {
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
-        let last_uploads = LastUploads::new(router.clone(), peers.clone(), metadata.replica.clone(), options);
+        let last_uploads =
+            LastUploads::new(router.clone(), peers.clone(), metadata.replica.clone(), freshness.clone(), options);
         base.requests.set_running(Running {
             last_uploads: last_uploads.clone(),
             router: router.clone(),

@@ -379,7 +379,7 @@ async fn a_stalled_bucket_delays_neither_a_start_with_a_restored_partition_nor_a
     let node = start(&old, &store.tier()).await;
     create(&node, tiered("kept")).await;
     send(&node, "kept", b"old").await;
-    node.last_uploads.answer().await;
+    node.last_uploads.answer(node.router().node()).await;
     node.shutdown().await.unwrap();
     restore_into(&new, store.tier()).restore().await.unwrap();
 
