@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.client
 import json
+import queue
 import re
 import resource
 import socket
@@ -51,6 +52,18 @@ USUAL_TEXTS = {
     "conditions?|where|search": ".a.a=1",
     "url|Endpoint": "http://127.0.0.1:1/",
 }
+
+
+def until_done(futures: list[Any], progress: queue.SimpleQueue[object] | None = None) -> None:
+    """Wait for requests that take turns. Fail if none ends or reports to `progress` for a long time.
+
+    A timeout for each request would include the turns of all others, and so depend on the speed of the machine.
+    """
+    progress = progress or queue.SimpleQueue()
+    for future in futures:
+        future.add_done_callback(progress.put)
+    while not all(future.done() for future in futures):
+        progress.get(timeout=SECONDS_MAX)
 
 
 def usual_text(field: str) -> str:
@@ -135,10 +148,10 @@ class Scene:
         link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return link
 
-    def redis(self, user: str) -> Redis:
+    def redis(self, user: str, timeout: float | None = SECONDS_MAX) -> Redis:
         """Return a client that does not retry."""
         url = f"redis://{user}:{PASSWORD}@{self.nodes.address('redis')}"
-        return Redis.from_url(url, socket_timeout=SECONDS_MAX, retry=None, protocol=2)
+        return Redis.from_url(url, socket_timeout=timeout, retry=None, protocol=2)
 
     def http(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> tuple[int, bytes]:
         """Return the status and the body of an answer. A stream of events has no end, so it is not read."""

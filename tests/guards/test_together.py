@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import queue
 import re
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,7 +14,7 @@ import over_grpc
 from clusters import running
 from nodes import SECONDS_MAX, until
 from over_amqp import leak_channels, leave_frame_incomplete
-from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene, authorization
+from scene import APP, MEMORY_BYTES, PASSWORD, SETTINGS, STREAM, Scene, authorization, until_done
 from test_queue_groups import GROUPS, check_queue_of_other, produce
 from test_stored_fanout import FANOUT, LARGE, channel, check_copies, scene  # noqa: F401
 from test_stored_lists import declare
@@ -138,16 +139,24 @@ def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
     for stream in streams:
         scene.redis(APP).xadd(stream, {"value": "x" * 900_000})
 
+    received = queue.SimpleQueue()
+
     def read(redis):
         unread = dict.fromkeys(streams, 0)
         while unread:
             for stream, _ in redis.xread(unread):
                 del unread[stream]
+                received.put(stream)
 
-    readers = [scene.redis(APP) for _ in range(50)]
+    readers = [scene.redis(APP, timeout=None) for _ in range(50)]
     assert all(redis.ping() for redis in readers)
-    with ThreadPoolExecutor(len(readers)) as pool:
-        list(pool.map(read, readers))
+    pool = ThreadPoolExecutor(len(readers))
+    readings = [pool.submit(read, redis) for redis in readers]
+    # Readers that hang end with the node.
+    pool.shutdown(wait=False)
+    until_done(readings, received)
+    for reading in readings:
+        reading.result()
     scene.check_writes()
 
 

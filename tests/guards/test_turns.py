@@ -5,9 +5,9 @@ import os
 import resource
 import selectors
 import signal
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import grpc
 import pytest
 from redis import ResponseError
 
@@ -15,7 +15,7 @@ import over_grpc
 import over_kafka
 from clusters import running
 from nodes import SECONDS_MAX
-from scene import APP, MEMORY_BYTES, SETTINGS, STREAM, Scene, authorization
+from scene import APP, MEMORY_BYTES, SETTINGS, STREAM, Scene, authorization, until_done
 from test_together import fill_sets
 
 FETCH = 1
@@ -77,10 +77,24 @@ def sizes_of_answers(links, count):
     return sizes
 
 
+def was_read_too_late(call):
+    """Return whether the node has dropped an answer that stood still for two seconds, as it can on a busy machine."""
+    return call.code() == grpc.StatusCode.UNAVAILABLE and "did not read its responses" in call.details()
+
+
 def test_descriptions_of_a_large_group(large_group):
-    with over_grpc.connect(large_group) as link, ThreadPoolExecutor(250) as pool:
-        answers = pool.map(lambda _: call_group(link, "DescribeGroup", {}), range(250))
-        assert all(b"mmmm" in answer for answer in answers)
+    request = over_grpc.encode({"group=1": "app-large"})
+    login = list(authorization(APP).items())
+    left = 250
+    with over_grpc.connect(large_group) as link:
+        describe = link.unary_unary("/highwater.v1.GroupService/DescribeGroup")
+        while left > 0:
+            calls = [describe.future(request, metadata=login) for _ in range(left)]
+            until_done(calls)
+            answers = [call.result() for call in calls if not was_read_too_late(call)]
+            assert len(answers) > left // 2
+            assert all(b"mmmm" in answer[:200] for answer in answers)
+            left -= len(answers)
 
 
 def test_fetches_of_the_offsets_of_a_large_group(large_group):
