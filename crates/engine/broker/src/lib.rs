@@ -11,6 +11,7 @@ pub mod cluster_description;
 pub mod controller;
 pub mod coordinator;
 mod decisions;
+mod majority;
 pub mod node;
 mod pace;
 pub mod partition;

@@ -91,7 +91,7 @@ fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
             continues_at: plan.continues_at(),
         });
         report.add(name, restored);
-        let is_uploaded = topic.settings.tiering().is_some() || topic.settings.is_copied();
+        let is_uploaded = topic.settings.uses_bucket();
         let is_left_out = !is_uploaded && partitions.iter().all(|plan| plan.records.is_empty());
         if is_left_out {
             let reason = if topic.settings.is_compacted() { "remote.log.copy.disable" } else { "no tiered storage" };

@@ -24,6 +24,7 @@ use highwater_types::NodeId;
 use self::Severity::{Critical, Notice, Warning};
 use super::METADATA_LOG;
 use crate::disk_gate::DiskGate;
+use crate::majority::is_majority;
 use crate::partition::log_key;
 use crate::raft::Following;
 
@@ -183,10 +184,6 @@ impl<'a> Checks<'a> {
         self.reports.get(&node).is_some_and(|report| report.replicas.is_some())
     }
 
-    fn most_answer(&self, nodes: &[NodeId]) -> bool {
-        2 * nodes.iter().filter(|node| self.answers(**node)).count() > nodes.len()
-    }
-
     /// Returns whether a node is fenced, or not part of the cluster.
     fn is_fenced(&self, node: NodeId) -> bool {
         self.image.member(node).is_none_or(|member| member.is_fenced)
@@ -245,7 +242,8 @@ impl<'a> Checks<'a> {
         let assignments = self.image.partitions().map(|(_, _, assignment)| assignment);
         let held: Vec<&Assignment> = assignments.filter(|assignment| assignment.holds(node)).collect();
         let text = format!("node {node} is being decommissioned and holds {} replicas", held.len());
-        let stranded = held.iter().filter(|assignment| !self.most_answer(&assignment.replicas)).count();
+        let answers = |node| self.answers(node);
+        let stranded = held.iter().filter(|assignment| !is_majority(&assignment.replicas, answers)).count();
         if stranded > 0 {
             let text = format!("{text}, {stranded} of which cannot move: most nodes of their partitions do not answer");
             let advice =

@@ -30,6 +30,7 @@ use tokio::time::sleep;
 use super::metadata::Metadata;
 use super::{LocalReplicas, NodeOptions};
 use crate::clock::Clock;
+use crate::majority::is_majority;
 use crate::peer::{Contact, Peers};
 use crate::planted::{Bug, is_planted};
 use crate::router::Router;
@@ -182,10 +183,6 @@ fn next_contact(old: Contact, failed_checks: u32, must_catch_up: bool) -> Contac
         CHECKS_MAX.. if !is_planted(Bug::IsolatedNodeServes) => Contact::Isolated,
         _ => Contact::Lost,
     }
-}
-
-pub(super) fn is_majority(nodes: &BTreeSet<NodeId>, is_reached: impl Fn(NodeId) -> bool) -> bool {
-    2 * nodes.iter().filter(|node| is_reached(**node)).count() > nodes.len()
 }
 
 fn log(old: Contact, new: Contact, failed_checks: u32) {

@@ -6,7 +6,7 @@
 //!
 //! Never: delays a stop by more than `bucket.stop_timeout` in all.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,9 +19,10 @@ use highwater_types::{NodeId, Offset, Term, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::NodeOptions;
-use super::contact::{connected_others, is_majority};
+use super::contact::connected_others;
 use super::freshness::Freshness;
 use crate::clock::Clock;
+use crate::majority::is_majority;
 use crate::partition::PartitionHandle;
 use crate::peer::{Contact, Peers};
 use crate::raft::Replica;
@@ -82,14 +83,16 @@ impl LastUploads {
         let ends = self.ends_for_upload();
         let mut reason = "the uploads take longer than bucket.stop_timeout".to_owned();
         let attempts = async {
-            while let Err(failure) = self.attempt(&ends).await {
+            loop {
+                // Before the attempt, which may fail only because the other nodes leave meanwhile.
+                let is_last = self.peers.contact() != Contact::Majority;
+                let Err(failure) = self.attempt(&ends).await else { return true };
                 reason = failure;
-                if self.peers.contact() != Contact::Majority {
+                if is_last {
                     return false;
                 }
                 sleep(RETRY_PAUSE).await;
             }
-            true
         };
         let is_complete = timeout(limit, attempts).await.unwrap_or(false);
         let failure = if is_complete { self.lost_partition() } else { Some(reason) };
@@ -118,8 +121,8 @@ impl LastUploads {
             node == self.router.node() || self.peers.is_connected(node) || has_stopped
         };
         for (id, topic, assignment) in self.router.image().partitions() {
-            let replicas: BTreeSet<NodeId> = assignment.replicas.iter().copied().collect();
-            if (topic.is_internal() || uses_bucket(&topic.settings)) && !is_majority(&replicas, has_uploaded) {
+            let is_stored = topic.is_internal() || topic.settings.uses_bucket();
+            if is_stored && !is_majority(&assignment.replicas, has_uploaded) {
                 return Some(format!("most nodes of partition {} of topic '{}' are down", id.partition, topic.name));
             }
         }
@@ -162,7 +165,7 @@ impl LastUploads {
 
     /// Returns the terms of the Raft groups whose leaders upload, or fails while one of them elects its leader.
     fn terms(&self) -> Result<Vec<Term>, String> {
-        let partitions = self.partitions_with(uses_bucket);
+        let partitions = self.partitions_with(TopicSettings::uses_bucket);
         let coordinators = self.router.open_coordinators();
         let mut replicas = vec![&self.metadata];
         replicas.extend(partitions.iter().map(|(_, handle)| handle.replica()));
@@ -193,10 +196,6 @@ impl LastUploads {
         let image = self.router.image();
         self.router.open_partitions_where(|id, _| image.topic_by_id(id.topic).is_some_and(|it| is_wanted(&it.settings)))
     }
-}
-
-fn uses_bucket(settings: &TopicSettings) -> bool {
-    settings.tiering().is_some() || settings.is_copied()
 }
 
 async fn there(peers: &Peers, node: NodeId) -> Result<(), String> {

@@ -15,6 +15,7 @@ use super::metadata::skip_producer_ids;
 use super::survey::{LogSurvey, Survey};
 use super::{RecoverError, Result, partition_of};
 use crate::controller::METADATA_LOG;
+use crate::majority::is_majority;
 
 /// How a cluster continues.
 pub struct Plan {
@@ -134,8 +135,4 @@ impl Plan {
         let has_own_count = old.has_own_count && replicas.len() == old.target_replicas().len();
         Assignment { generation: old.generation.wrapping_add(1), added_in, has_own_count, ..Assignment::new(replicas) }
     }
-}
-
-fn is_majority(nodes: &[NodeId], counts: impl Fn(NodeId) -> bool) -> bool {
-    2 * nodes.iter().filter(|node| counts(**node)).count() > nodes.len()
 }

@@ -210,9 +210,7 @@ fn used_copies(image: &MetadataImage) -> impl Iterator<Item = String> {
 /// Other changes wait for the interval. Without these, a restore would miss objects, or expect some that are removed.
 fn has_same_folders(one: &MetadataImage, other: &MetadataImage) -> bool {
     let folders = |image: &MetadataImage| {
-        let has_objects = |topic: &&Arc<Topic>| {
-            topic.is_internal() || topic.settings.tiering().is_some() || topic.settings.is_copied()
-        };
+        let has_objects = |topic: &&Arc<Topic>| topic.is_internal() || topic.settings.uses_bucket();
         Vec::from_iter(image.topics().filter(has_objects).map(|topic| (topic.id, topic.partition_count())))
     };
     folders(one) == folders(other) && one.remains().eq(other.remains())

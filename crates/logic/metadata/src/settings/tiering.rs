@@ -78,6 +78,11 @@ impl TopicSettings {
         self.is_compacted() && !self.is_on(Setting::RemoteLogCopyDisable)
     }
 
+    /// Returns whether a cluster with a bucket has records of this topic there.
+    pub fn uses_bucket(&self) -> bool {
+        self.tiering().is_some() || self.is_copied()
+    }
+
     /// Turns tiered storage on, unless the settings say otherwise or rule it out.
     pub(crate) fn tier_by_default(&mut self) {
         if self.is_default(Setting::RemoteStorageEnable) && !self.is_compacted() {
