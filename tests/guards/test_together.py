@@ -2,9 +2,9 @@
 
 import contextlib
 import os
-import queue
 import re
 from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
 
 import pytest
 from pika.exceptions import AMQPConnectionError
@@ -139,7 +139,7 @@ def test_many_readers_of_many_streams_get_all_entries(scene):  # noqa: F811
     for stream in streams:
         scene.redis(APP).xadd(stream, {"value": "x" * 900_000})
 
-    received = queue.SimpleQueue()
+    received = SimpleQueue()
 
     def read(redis):
         unread = dict.fromkeys(streams, 0)
