@@ -128,3 +128,30 @@ test("a group stays with its consumer although another one with another selector
   while (bodies.length < numbers.length) bodies.push((await next(selecting)).message.body);
   assert.deepEqual(bodies, numbers);
 });
+
+test("a message that returns goes before the later ones that wait for the consumer of its group", async () => {
+  const queue = "group-late";
+  const grouped = (body, application_properties) => send(queue, { body, group_id: "anna", application_properties });
+  await grouped(0, { isMain: true });
+  await grouped(1, { isMain: false });
+  await grouped(2, { isMain: true });
+  await send(queue, { body: "without a group", application_properties: { isMain: true } });
+  const selecting = async (selector) => {
+    const source = { address: queue, filter: rhea.filter.selector(selector) };
+    const receiver = connect(2).open_receiver({ source, credit_window: 0, autoaccept: false });
+    await once(receiver, "receiver_open");
+    return receiver;
+  };
+  // Two consumers have messages of the group, as they can after a change of leader.
+  const leaving = await selecting("NOT isMain");
+  assert.equal((await next(leaving)).message.body, 1);
+  const staying = await receiverOf(queue);
+  assert.equal((await next(staying)).message.body, 0);
+  const other = await receiverOf(queue);
+  assert.equal((await next(other)).message.body, "without a group");
+  leaving.close();
+  await once(leaving, "receiver_close");
+  await send(queue, { body: "another one" });
+  assert.equal((await next(other)).message.body, "another one");
+  assert.deepEqual([(await next(staying)).message.body, (await next(staying)).message.body], [1, 2]);
+});

@@ -64,10 +64,17 @@ impl Groups {
         self.parked.keys().copied()
     }
 
+    /// A message that comes back to the queue, or whose delay ends, goes before later ones unless their priority is higher.
     pub(super) fn park(&mut self, owner: Key, lease: Lease, message: Arc<Message>) {
         self.parked_count += 1;
         self.parked_bytes += message.size();
-        self.parked.entry(owner).or_default().push_back((lease, message));
+        let parked = self.parked.entry(owner).or_default();
+        let is_late = parked.back().is_some_and(|(last, _)| last.offset > lease.offset);
+        let follows = |(other, its): &(Lease, Arc<Message>)| {
+            other.offset > lease.offset && its.properties.priority <= message.properties.priority
+        };
+        let place = if is_late { parked.iter().position(follows) } else { None };
+        parked.insert(place.unwrap_or(parked.len()), (lease, message));
     }
 
     pub(super) fn first_parked(&self, owner: Key) -> Option<(Lease, Arc<Message>)> {
