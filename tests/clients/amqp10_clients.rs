@@ -3,9 +3,13 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::process::Command;
+use std::time::Duration;
 
+use highwater_tests::binary::highwater_binary;
+use highwater_tests::cluster::{Cluster, End};
 use highwater_tests::compose::root;
 use highwater_tests::examples::{Kit, installed_or_skip};
+use highwater_tests::kafka_clients::supervise;
 
 use crate::amqp_clients::run_in;
 
@@ -44,4 +48,19 @@ async fn rhea_works_with_three_nodes() {
     let Some(packages) = installed_or_skip(Kit::Rhea, env!("CARGO_TARGET_TMPDIR")) else { return };
     run_in(FOLDER, "rhea", Command::new("node").arg("rhea.cjs").env("NODE_PATH", packages.join("node_modules")), 3)
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rhea_gets_messages_in_order_from_a_distant_leader() {
+    let Some(packages) = installed_or_skip(Kit::Rhea, env!("CARGO_TARGET_TMPDIR")) else { return };
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    cluster.start().await;
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        cluster.network().delay(End::Node(one), End::Node(other), Duration::from_millis(100));
+    }
+    let addresses = [1, 2, 3].map(|node| cluster.amqp_address(node)).join(",");
+    let mut command = Command::new("node");
+    command.arg(root().join("tests").join(FOLDER).join("surplus.cjs"));
+    command.env("NODE_PATH", packages.join("node_modules")).env("AMQP_SERVERS", addresses);
+    supervise("surplus", &mut command, &mut cluster).await;
 }

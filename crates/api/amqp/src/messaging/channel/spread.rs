@@ -9,7 +9,7 @@
 //! - The client never has more unacked messages than its prefetch allows.
 //! - A consumer without room keeps no surplus beyond the second review.
 //! - A partition whose message was given back gets credit before the others, so the nearest one starves no other.
-//! - No surplus overtakes a message that a consumer without credit returns.
+//! - No surplus overtakes a message that goes back: an earlier surplus, or one that a consumer without credit returns.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use highwater_api_relay::protocol::{Address, ConsumerId, Item, Subscription};
 use highwater_runtime::admission::BytePermit;
+use highwater_types::FeatureLevel;
 use tokio::time::{Sleep, sleep};
 
 use super::{Channel, Event};
@@ -199,12 +200,16 @@ impl Channel {
     /// Gives back what a host has sent beyond the credit of a consumer, including what is still on its way.
     pub(super) fn recall_surplus(&mut self, address: Address, id: ConsumerId) {
         let Some(consumer) = self.spread.consumers.get_mut(&id) else { return };
-        let Entry::Vacant(recall) = consumer.recalled.entry(address) else { return };
-        self.spread.last_request += 1;
-        recall.insert(self.spread.last_request);
-        self.links.set_credit(address, id, Some(0));
-        // Without credit, the host answers at once, and after all that it has sent.
-        self.links.exhaust(address, id, self.spread.last_request);
+        // The host of an earlier release cannot say when all has arrived.
+        if self.service.is_at(FeatureLevel::AMQP_10)
+            && let Entry::Vacant(recall) = consumer.recalled.entry(address)
+        {
+            self.spread.last_request += 1;
+            recall.insert(self.spread.last_request);
+            self.links.set_credit(address, id, Some(0));
+            // Without credit, the host answers at once, and after all that it has sent.
+            self.links.exhaust(address, id, self.spread.last_request);
+        }
         let (surplus, others) = consumer.arrived.drain(..).partition(|(from, _)| *from == address);
         consumer.arrived = others;
         consumer.reviewed = 0;
@@ -303,13 +308,12 @@ impl Channel {
             consumer.reviewed = consumer.arrived.len();
             return;
         }
-        // All go back, so that no later message of a partition overtakes an earlier one.
-        let surplus = std::mem::take(&mut consumer.arrived);
-        consumer.reviewed = 0;
-        consumer.passed_over.extend(surplus.iter().map(|(address, _)| *address));
+        let senders: BTreeSet<Address> = consumer.arrived.iter().map(|(address, _)| *address).collect();
+        consumer.passed_over.extend(&senders);
         self.memory.leave_line();
-        for (address, item) in surplus {
-            self.give_back(address, &item);
+        // All go back, also those on their way, so that no later message of a partition overtakes an earlier one.
+        for address in senders {
+            self.recall_surplus(address, id);
         }
     }
 }
