@@ -23,10 +23,16 @@ async function receiveInOrder(sending, receiving, queue, workMs) {
   await once(receiver, "receiver_open");
   const bodies = [];
   receiver.on("message", ({ message }) => bodies.push(message.body));
+  let wanted = 0;
+  // rhea forgets its credit when it gets the answer to an earlier drain.
+  receiver.on("receiver_drained", () => {
+    assert.ok(bodies.length >= 3, `a drain of ${queue} has ended after ${bodies.length} messages`);
+    receiver.add_credit(wanted - bodies.length);
+  });
   const take = async (count) => {
-    const total = bodies.length + count;
+    wanted += count;
     receiver.add_credit(count);
-    while (bodies.length < total) await once(receiver, "message");
+    while (bodies.length < wanted) await once(receiver, "message");
   };
   const repeating = setInterval(() => receiver.drain_credit(), REPEAT_MS);
   await take(3);
