@@ -272,7 +272,7 @@ impl Router {
     }
 
     /// Returns the open partitions that a caller wants, sorted by id. The others cost no clone of their handle.
-    pub(crate) fn open_partitions_where(
+    pub fn open_partitions_where(
         &self,
         is_wanted: impl Fn(TopicPartition, &PartitionHandle) -> bool,
     ) -> Vec<(TopicPartition, PartitionHandle)> {

@@ -50,6 +50,7 @@ mod supply;
 pub mod tenant_limits;
 mod tenant_runs;
 mod terms;
+pub mod usage;
 
 pub use crate::consumer::ids::{GroupId, Moment, Ticket};
 pub use assignment::{Assigned, Assignee, Assignment, Reassigned};

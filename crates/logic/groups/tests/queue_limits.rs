@@ -3,11 +3,14 @@
 //! - No rate is exceeded by more than its burst in any period, also across crashes of the leader.
 //! - A worker gets no message only if the limits let none through.
 //! - The tenant with the fewest leases goes first, with its oldest message.
+//! - A tenant that is held back gets exactly its starts, and the report of the usage has the model's counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_groups::queue::usage::{LONG_LEASE_MS, STARTS_VALID_MS, Starts};
 use highwater_groups::queue::{
-    AckToken, Answer, Command, Message, Outcome, QueueConfig, Share, Tenant, TenantChange, TenantLimits, WorkerId,
+    AckToken, Answer, Command, LeaseTable, Message, Outcome, QueueConfig, Share, Tenant, TenantChange, TenantLimits,
+    WorkerId,
 };
 use highwater_types::queue::QueueRate;
 use proptest::prelude::*;
@@ -24,6 +27,8 @@ enum Op {
     Ack(usize),
     Wait(u64),
     Crash,
+    HoldBack([Option<u32>; 4]),
+    Report,
 }
 
 /// A token bucket that is filled step by step, in thousandths of a token.
@@ -58,11 +63,13 @@ struct Modelled {
     leased: u32,
     concurrency: u32,
     tokens: Tokens,
+    starts: Option<u32>,
+    granted: u32,
 }
 
 impl Modelled {
     fn has_room(&self) -> bool {
-        self.tokens.has_one() && (self.concurrency == 0 || self.leased < self.concurrency)
+        self.tokens.has_one() && (self.concurrency == 0 || self.leased < self.concurrency) && self.starts != Some(0)
     }
 }
 
@@ -71,7 +78,10 @@ struct World {
     log: Vec<Message>,
     tenants: [Modelled; 4],
     queue: Modelled,
-    leases: BTreeMap<u64, (AckToken, usize)>,
+    /// Each with its tenant and its start.
+    leases: BTreeMap<u64, (AckToken, usize, u64)>,
+    held_until: u64,
+    finished: u32,
 }
 
 fn worker() -> WorkerId {
@@ -87,8 +97,15 @@ impl World {
             special.concurrency.unwrap_or(config.tenant_concurrency),
         );
         let queue = modelled(config.rate, config.concurrency);
-        let mut world =
-            Self { leader: Leader::new(config, 0), log: Vec::new(), tenants, queue, leases: BTreeMap::new() };
+        let mut world = Self {
+            leader: Leader::new(config, 0),
+            log: Vec::new(),
+            tenants,
+            queue,
+            leases: BTreeMap::new(),
+            held_until: 0,
+            finished: 0,
+        };
         let change = TenantChange { tenant: NAMES[SPECIAL].to_owned(), resets: false, limits: special };
         world.ask(Command::LimitTenants { changes: vec![change] });
         world
@@ -114,25 +131,65 @@ impl World {
             Op::Acquire => self.acquire(),
             Op::Ack(pick) => {
                 let Some(at) = self.leases.keys().nth(pick % self.leases.len().max(1)).copied() else { return };
-                let (token, tenant) = self.leases.remove(&at).unwrap();
-                self.tenants[tenant].leased -= 1;
+                let (token, tenant, _) = self.leases.remove(&at).unwrap();
+                self.finished += u32::from(self.tenants[tenant].starts.is_none());
+                let own = &mut self.tenants[tenant];
+                own.starts = own.starts.map(|left| own.granted.min(left + 1));
+                own.leased -= 1;
                 self.queue.leased -= 1;
                 self.ask(Command::Settle { worker: worker(), outcomes: vec![(token, Outcome::Ack)] });
             }
             Op::Wait(ms) => {
                 self.leader.now_ms += ms;
                 self.all().for_each(|it| it.tokens.fill(ms));
+                if self.held_until <= self.leader.now_ms {
+                    self.all().for_each(|it| it.starts = None);
+                }
             }
             Op::Crash => {
                 self.leader.crash();
-                for (at, (_, tenant)) in std::mem::take(&mut self.leases) {
+                self.finished = 0;
+                for (at, (_, tenant, _)) in std::mem::take(&mut self.leases) {
                     self.tenants[tenant].waiting.insert(at);
                 }
                 for it in self.all() {
                     it.leased = 0;
                     it.tokens.level = 0;
+                    it.starts = None;
                 }
             }
+            Op::HoldBack(starts) => self.hold_back(starts),
+            Op::Report => self.report(),
+        }
+    }
+
+    fn hold_back(&mut self, counts: [Option<u32>; 4]) {
+        let mut starts = Starts::new();
+        for (number, count) in counts.into_iter().enumerate() {
+            self.tenants[number].starts = count;
+            self.tenants[number].granted = count.unwrap_or(0);
+            starts.extend(count.map(|count| (Tenant::named(NAMES[number].as_bytes()), count)));
+        }
+        self.held_until = self.leader.now_ms + STARTS_VALID_MS;
+        self.leader.with_leases(|leases, queue, context| leases.hold_back(&starts, queue, context));
+    }
+
+    fn report(&mut self) {
+        self.ask(Command::Settle { worker: worker(), outcomes: Vec::new() });
+        let usage = self.leader.with_leases(LeaseTable::report_usage);
+        let is_long = |(.., since): &&(AckToken, usize, u64)| since + LONG_LEASE_MS <= self.leader.now_ms;
+        assert_eq!(usage.leased, self.queue.leased);
+        assert_eq!(usage.long as usize, self.leases.values().filter(is_long).count());
+        assert_eq!(usage.finished, std::mem::take(&mut self.finished));
+        for (name, tenant) in NAMES.iter().zip(&self.tenants) {
+            let reported = usage.tenants.iter().find(|it| it.tenant == Tenant::named(name.as_bytes()));
+            assert_eq!(reported.map_or(0, |it| it.leased), tenant.leased);
+            let waits = reported.is_some_and(|it| it.priority.is_some());
+            assert!(!waits || !tenant.waiting.is_empty());
+            let is_limited = !self.queue.has_room() || tenant.starts.is_none() && !tenant.has_room();
+            assert!(!is_limited || reported.is_none_or(|it| it.is_limited));
+            let has_only_tokens = [tenant, &self.queue].iter().all(|it| it.concurrency == 0 && it.tokens.has_one());
+            assert!(!has_only_tokens || reported.is_none_or(|it| !it.is_limited));
         }
     }
 
@@ -161,11 +218,12 @@ impl World {
         assert!(tenant.has_room());
         assert_eq!(Some(tenant.leased), fewest);
         tenant.waiting.remove(&at);
+        tenant.starts = tenant.starts.map(|left| left - 1);
         for it in [tenant, &mut self.queue] {
             it.leased += 1;
             it.tokens.take();
         }
-        self.leases.insert(at, (lease.token, number));
+        self.leases.insert(at, (lease.token, number, self.leader.now_ms));
     }
 }
 
@@ -195,6 +253,8 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
         20 => any::<usize>().prop_map(Op::Ack),
         10 => prop_oneof![1..40_u64, 90..600_u64].prop_map(Op::Wait),
         1 => Just(Op::Crash),
+        2 => prop::array::uniform4(prop::option::of(0..3_u32)).prop_map(Op::HoldBack),
+        3 => Just(Op::Report),
     ];
     prop::collection::vec(op, 1..200)
 }

@@ -169,6 +169,21 @@ impl Activity {
         WorkerCount { all: count.all.max(holders), ..count }
     }
 
+    /// Returns the number of workers that have streams. Unlike that of the pollers, it is exact.
+    pub fn streams(&self, group: &GroupId) -> u32 {
+        self.groups.lock().get(group).map_or(0, |group| group.streams.all)
+    }
+
+    /// Returns the queue groups that have tenants, deliverable messages and workers.
+    pub fn with_waiting_tenants(&self) -> Vec<GroupId> {
+        let groups = self.groups.lock();
+        let waiting = groups.iter().filter(|(_, group)| group.load.is_some_and(|load| load.has_waiting_tenants));
+        let mut names: Vec<GroupId> = waiting.map(|(name, _)| name.clone()).collect();
+        drop(groups);
+        names.retain(|name| self.is_attended(name));
+        names
+    }
+
     /// Returns the load of a queue group; `None` if it has had no request in this term, and so has no lease table.
     pub fn load(&self, group: &GroupId) -> Option<Load> {
         self.groups.lock().get(group)?.load

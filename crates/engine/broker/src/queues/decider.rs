@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::outbox::Position;
+use highwater_groups::queue::usage::{Starts, Usage};
 use highwater_groups::queue::{
     Answer, Change, Command, Context, GroupId, LeaseTable, Moment, Queue, QueueConfig, QueueRecord, QueuesImage,
     Supply, TenantChange, WorkerId,
@@ -84,6 +85,10 @@ pub(crate) enum GroupRequest {
     Inspect(Inspection),
     /// Asks about a leased message. Unlike an inspection, it waits for no read of the log.
     IsFromSource(Offset, ReplySender<bool, QueueError>),
+    /// Asks how the tenants use the workers.
+    Usage(ReplySender<Usage, QueueError>),
+    /// Replaces the tenants that are held back for those in other partitions.
+    HoldBack(Starts),
     /// Registers a worker that waits for messages.
     Wait(WorkerId, oneshot::Sender<usize>),
     /// Registers the one observer of the next death of a message.
@@ -125,7 +130,9 @@ impl GroupRequest {
         match self {
             Self::Command(_, Some(reply)) => drop(reply.send(Err(error))),
             Self::IsFromSource(_, reply) => drop(reply.send(Err(error))),
+            Self::Usage(reply) => drop(reply.send(Err(error))),
             Self::Inspect(inspection) => inspection(Err(error)),
+            Self::HoldBack(_) => {}
             // A waiting worker wakes up, sends a command and gets the reason in the answer.
             Self::Command(_, None) | Self::Wait(..) | Self::WatchDeaths(_) | Self::Scanned(..) => {}
         }
@@ -395,6 +402,8 @@ impl QueueGroups {
             GroupRequest::IsFromSource(offset, reply) => {
                 drop(reply.send(Ok(group.leases.is_from_source(queue, offset))))
             }
+            GroupRequest::Usage(reply) => drop(reply.send(Ok(group.leases.report_usage(queue, &context)))),
+            GroupRequest::HoldBack(starts) => group.leases.hold_back(&starts, queue, &context),
             GroupRequest::WatchDeaths(observer) => group.death_observer = Some(observer),
             GroupRequest::Wait(worker, wake) => group.wait(worker, wake),
             GroupRequest::Scanned(purpose, scanned) => {

@@ -1,5 +1,6 @@
 //! The handle through which the service uses the queues of a partition.
 
+use highwater_groups::queue::usage::{Starts, Usage};
 use highwater_groups::queue::{
     Acquired, Answer, Command, Context, GroupId, LeaseTable, MessageResult, Queue, QueueConfig, QueuesImage,
     TenantChange, Terms, WorkerId,
@@ -209,6 +210,24 @@ impl QueueHandle {
         let (reply, answer) = oneshot::channel();
         self.request(group, GroupRequest::IsFromSource(offset, reply)).await?;
         answer.await.unwrap_or(Err(QueueError::NotLeader { leader: None }))
+    }
+
+    /// Returns how the tenants of a queue group have used its workers since the last call.
+    ///
+    /// # Errors
+    /// [`QueueError`].
+    pub async fn usage(&self, group: &GroupId) -> Result<Usage, QueueError> {
+        let (reply, answer) = oneshot::channel();
+        self.request(group, GroupRequest::Usage(reply)).await?;
+        answer.await.unwrap_or(Err(QueueError::NotLeader { leader: None }))
+    }
+
+    /// Replaces the tenants that are held back for those in other partitions.
+    ///
+    /// # Errors
+    /// When the partition is stopping.
+    pub async fn hold_back(&self, group: &GroupId, starts: Starts) -> Result<(), QueueError> {
+        self.request(group, GroupRequest::HoldBack(starts)).await
     }
 
     /// Resolves with the number of deliverable messages when there are some for the worker, and with an error when this

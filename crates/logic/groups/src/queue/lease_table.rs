@@ -54,6 +54,7 @@ mod tenants;
 mod throttle;
 mod transactions;
 mod transfer;
+mod usage;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +103,10 @@ pub struct LeaseTable {
     tenants: Tenants,
     /// The tokens for the rate of the whole queue.
     bucket: Bucket,
+    /// True if a worker has got all the leases that the queue allowed since the last report of the usage.
+    has_reached_limit: bool,
+    /// True once a worker has asked for only some of the messages.
+    has_selectors: bool,
     /// The leased messages that have taken no token, because they are evicted.
     evicted: BTreeSet<Offset>,
     /// The keys that are held, and the messages that wait for them.
@@ -162,6 +167,8 @@ impl LeaseTable {
             slots: Slots::default(),
             tenants: Tenants::new(View { queue, context }),
             bucket: Bucket::default(),
+            has_reached_limit: false,
+            has_selectors: false,
             evicted: BTreeSet::new(),
             keys: Keys::default(),
             deadlines: OffsetSet::default(),

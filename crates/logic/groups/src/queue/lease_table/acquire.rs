@@ -127,6 +127,8 @@ impl LeaseTable {
         if let Some(offset) = offsets.first().filter(|_| is_probe) {
             self.breaker.start_probe(*offset);
         }
+        // Unlike a limit on leases, a rate that holds messages back still does so at the time of a report.
+        self.has_reached_limit |= offsets.len() == room && self.tokens(view) > 0;
         let stall = match offsets.len() {
             got if got == max => None,
             got if got == room => Some(stall),

@@ -28,6 +28,7 @@ impl LeaseTable {
         messages: &[Message],
     ) -> (Vec<Offset>, Option<Stall>) {
         let view = step.view;
+        self.has_selectors = true;
         let (room, permit) = match self.room(view, self.workers.in_flight(worker)) {
             Ok(((room, _), Permit::Probe)) => (room.min(1), Permit::Probe),
             Ok(((room, _), permit)) => (room, permit),

@@ -19,6 +19,8 @@ pub struct Load {
     pub holders: usize,
     /// Unfinished records that are addressed to other queue groups.
     pub foreign: u64,
+    /// True if some messages have a tenant, and some are deliverable.
+    pub has_waiting_tenants: bool,
 }
 
 /// A worker that has messages.
@@ -45,7 +47,13 @@ impl LeaseTable {
     pub fn load(&self, queue: &Queue) -> Load {
         let [.., leased, settling] = self.slots.counts;
         let foreign = self.backlog.foreign.count(queue, OffsetRange::new(Offset::ZERO, Offset::MAX));
-        Load { delayed: self.delayed_count(), leased: leased + settling, holders: self.workers.indexes.len(), foreign }
+        Load {
+            delayed: self.delayed_count(),
+            leased: leased + settling,
+            holders: self.workers.indexes.len(),
+            foreign,
+            has_waiting_tenants: self.has_tenants() && self.ready_count() > 0,
+        }
     }
 
     /// Returns up to `max` messages with slots from an offset on, ordered by offset: either the delayed ones that are due

@@ -13,6 +13,7 @@ mod backlog;
 mod known;
 mod limits;
 mod runs;
+mod starts;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,9 +26,11 @@ use super::slots::{Slot, TenantIndex};
 use super::step::View;
 use crate::queue::limits::TICK_EVENTS_MAX;
 use crate::queue::memory::{RUN_BYTES, TENANT_BYTES};
+use crate::queue::usage::Starts;
 use crate::queue::{Moment, Priority, Tenant};
 use limits::Rules;
 use runs::Runs;
+use starts::Held;
 
 /// The index of [`Tenant::NONE`], which is never forgotten.
 const UNNAMED: TenantIndex = 0;
@@ -63,6 +66,8 @@ struct State {
     has_run_out: bool,
     /// True while it has an entry among those whose next message is known.
     is_coming: bool,
+    /// True if a delivery has brought it to its concurrency since it was last reported.
+    has_reached_limit: bool,
     // Its keys in the three indexes.
     place: Option<Place>,
     timer: Option<Moment>,
@@ -97,6 +102,7 @@ pub(super) struct Tenants {
     run_out: usize,
     runs: usize,
     rules: Rules,
+    held: Held,
     /// The latest time at which the bucket of an unknown tenant may have been empty.
     emptied_at: Option<Moment>,
     // These are as the last step saw them.
@@ -123,6 +129,7 @@ impl Tenants {
             run_out: 0,
             runs: 0,
             rules: Rules::of(view.queue),
+            held: Held::default(),
             emptied_at: None,
             now: view.now(),
             look_ahead: view.look_ahead(),
@@ -135,6 +142,9 @@ impl Tenants {
         self.now = view.now();
         self.look_ahead = view.look_ahead();
         self.entries_max = view.entries_max();
+        if self.held.end().is_some_and(|end| end <= self.now) {
+            self.set_starts(&Starts::new());
+        }
         for _ in 0..TICK_EVENTS_MAX {
             let Some(&(_, index)) = self.timers.first().filter(|(due, _)| *due <= self.now) else { break };
             self.reindex(index);
@@ -142,7 +152,7 @@ impl Tenants {
     }
 
     pub(super) fn next_timer(&self) -> Option<Moment> {
-        self.timers.first().map(|(due, _)| *due)
+        self.timers.first().map(|(due, _)| *due).into_iter().chain(self.held.end()).min()
     }
 
     /// Returns the number of tenants that are tracked, without the messages that have none.
@@ -207,6 +217,7 @@ impl Tenants {
         self.round = self.round.max(self.state(slot.tenant).map_or(0, |state| state.round));
         let next_round = self.round + 1;
         self.take_token(slot.tenant);
+        self.held.count_start(self.id(slot.tenant));
         self.change(slot.tenant, |state| {
             if was_ready {
                 state.count_departure();
@@ -214,6 +225,7 @@ impl Tenants {
             state.leased += 1;
             state.round = next_round;
         });
+        self.note_reached_limit(slot.tenant);
     }
 
     /// Counts a lease that is no new delivery.
@@ -222,6 +234,7 @@ impl Tenants {
     }
 
     pub(super) fn end_lease(&mut self, index: TenantIndex) {
+        self.held.count_end(self.id(index));
         self.change(index, |state| state.leased -= 1);
     }
 
@@ -248,12 +261,12 @@ impl Tenants {
 
     /// Returns whether the limits of the tenants let no deliverable message through.
     pub(super) fn are_all_limited(&self) -> bool {
-        self.rules.has_limits() && !self.is_plain() && self.line.is_empty()
+        self.has_limits() && !self.is_plain() && self.line.is_empty()
     }
 
     /// Returns about how many messages the limits of the tenants let through, and 0 only if they let none.
     pub(super) fn room(&self) -> usize {
-        if !self.rules.has_limits() || self.is_plain() {
+        if !self.has_limits() || self.is_plain() {
             return usize::MAX;
         }
         let states = self.line.iter().take(COUNTED_MAX).filter_map(|(_, index)| self.state(*index));
@@ -262,7 +275,7 @@ impl Tenants {
 
     /// Returns whether all messages belong to one tenant without limits.
     pub(super) fn is_plain(&self) -> bool {
-        self.named.is_empty() && !self.rules.limits_all()
+        self.named.is_empty() && !self.rules.limits_all() && self.held.is_empty()
     }
 
     fn state(&self, index: TenantIndex) -> Option<&State> {

@@ -13,7 +13,7 @@ use crate::queue::{Context, Moment, Queue};
 pub enum Limit {
     Rate,
     Concurrency,
-    /// Each tenant with a deliverable message is at one of its limits.
+    /// Each tenant with a deliverable message is at one of its limits, or is held back for those in other partitions.
     Tenants,
 }
 
@@ -37,7 +37,7 @@ impl LeaseTable {
         self.tokens(view).min(self.free_places(view))
     }
 
-    fn tokens(&self, view: View<'_>) -> usize {
+    pub(super) fn tokens(&self, view: View<'_>) -> usize {
         view.pace().map_or(usize::MAX, |pace| self.bucket.tokens(pace, view.now()))
     }
 

@@ -49,8 +49,9 @@ impl Rules {
 }
 
 impl Tenants {
+    /// Returns whether some tenant has a limit, or is held back.
     pub(in crate::queue::lease_table) fn has_limits(&self) -> bool {
-        self.rules.has_limits()
+        self.rules.has_limits() || !self.held.is_empty()
     }
 
     /// Returns whether the limits of a tenant let another message through.
@@ -81,8 +82,17 @@ impl Tenants {
 
     /// Returns the token of a message that has not reached its worker.
     pub(in crate::queue::lease_table) fn give_token_back(&mut self, index: TenantIndex) {
+        self.held.count_unsent(self.id(index));
         if let Some(pace) = self.rules.for_tenant(self.id(index)).pace {
             self.change(index, |state| state.bucket.give_back(pace));
+        }
+    }
+
+    pub(super) fn note_reached_limit(&mut self, index: TenantIndex) {
+        if self.rules.has_limits()
+            && let Some(state) = self.states.get_mut(index as usize)
+        {
+            state.has_reached_limit |= self.rules.for_tenant(state.id).concurrency == state.leased;
         }
     }
 
@@ -102,8 +112,13 @@ impl Tenants {
         all.into_iter().for_each(|index| self.reindex(index));
     }
 
-    /// Returns how many messages the limits of a tenant let through now.
+    /// Returns how many messages of a tenant may be leased now.
     pub(super) fn room_of(&self, state: &State) -> usize {
+        self.room_within_limits(state).min(self.held.room_of(state.id))
+    }
+
+    /// Returns how many messages the limits of a tenant let through now.
+    pub(super) fn room_within_limits(&self, state: &State) -> usize {
         let Rule { pace, concurrency } = *self.rules.for_tenant(state.id);
         let tokens = pace.map_or(usize::MAX, |pace| state.bucket.tokens(pace, self.now));
         if concurrency == 0 { tokens } else { tokens.min(concurrency.saturating_sub(state.leased) as usize) }
