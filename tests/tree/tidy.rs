@@ -72,6 +72,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
     ("api-redis", &["api-core", "api-relay", "api-log", "api-queues"]),
     ("api-mirrors", &["api-core", "api-log", "api-queues", "api-groups"]),
     ("api-schedules", &["api-core", "api-log"]),
+    ("api-fairness", &["api-core", "api-relay"]),
     (
         "service",
         &[
@@ -86,6 +87,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
             "api-redis",
             "api-mirrors",
             "api-schedules",
+            "api-fairness",
         ],
     ),
 ];

@@ -4,6 +4,7 @@ use highwater_api_amqp::AmqpService;
 use highwater_api_amqp::messaging::LocalHosts;
 use highwater_api_core::subject::States;
 use highwater_api_core::{ServiceOptions, subject};
+use highwater_api_fairness::FairnessService;
 use highwater_api_groups::GroupService;
 use highwater_api_log::LogService;
 use highwater_api_mirrors::MirrorService;
@@ -33,6 +34,7 @@ pub(crate) fn states(node: &Node, options: &ServiceOptions) -> States {
     RedisService::install(&mut states, &mut handlers);
     MirrorService::install(&mut states);
     ScheduleService::install(&mut states);
+    FairnessService::install(&mut states, &mut handlers);
     RelayService::install(&mut states, handlers, &LocalHosts);
     states
 }
@@ -75,5 +77,6 @@ impl AdminService {
         self.shutdown.spawn_background(self.redis().sweep_streams());
         self.shutdown.spawn_background(self.mirrors().run_mirrors());
         self.shutdown.spawn_background(self.schedules().run_schedules());
+        self.shutdown.spawn_background(FairnessService::of(self).share_workers());
     }
 }

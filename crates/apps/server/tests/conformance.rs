@@ -18,6 +18,7 @@ mod deletions;
 mod deposed_leaders;
 mod dormant;
 mod drivers;
+mod fairness;
 mod full_disks;
 mod health;
 mod jobs;
