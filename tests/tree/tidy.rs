@@ -72,7 +72,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
     ("api-redis", &["api-core", "api-relay", "api-log", "api-queues"]),
     ("api-mirrors", &["api-core", "api-log", "api-queues", "api-groups"]),
     ("api-schedules", &["api-core", "api-log"]),
-    ("api-fairness", &["api-core", "api-relay"]),
+    ("api-fairness", &["api-core", "api-relay", "api-queues"]),
     (
         "service",
         &[

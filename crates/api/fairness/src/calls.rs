@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join, join_all};
 use highwater_api_core::{Result, Service, locked};
+use highwater_api_queues::usage::{hold_back, usage_of};
 use highwater_api_relay::{Handlers, NodeCall};
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::GroupId;
@@ -121,7 +122,7 @@ impl FairnessService {
     async fn hold_back_here(&self, call: &HoldBack) {
         let in_partition = async |(partition, starts): &(PartitionId, Starts)| {
             let handle = self.router.open_partition(TopicPartition { topic: call.topic, partition: *partition })?;
-            timeout(PARTITION_TIMEOUT, handle.queues().hold_back(&call.group, starts.clone())).await.ok()
+            timeout(PARTITION_TIMEOUT, hold_back(&handle, &call.group, starts.clone())).await.ok()
         };
         let mut requests = Vec::new();
         for starts in &call.starts {
@@ -132,8 +133,6 @@ impl FairnessService {
 }
 
 async fn report_of(partition: PartitionId, handle: &PartitionHandle, group: &GroupId) -> Option<Report> {
-    let mut usage = timeout(PARTITION_TIMEOUT, handle.queues().usage(group)).await.ok()?.ok()?;
-    let activity = handle.queues().activity();
-    usage.is_selective |= activity.workers(group).pinned > 0;
-    Some(Report { partition, usage, streams: activity.streams(group) })
+    let (usage, streams) = timeout(PARTITION_TIMEOUT, usage_of(handle, group)).await.ok()??;
+    Some(Report { partition, usage, streams })
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use highwater_api_core::locked;
+use highwater_api_queues::usage::groups_with_waiting_tenants;
 use highwater_groups::queue::usage::LONG_LEASE_MS;
 use highwater_types::{FeatureLevel, NodeId};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
@@ -53,11 +54,11 @@ impl FairnessService {
         let image = self.router.image();
         let waiting = self.router.open_partitions_where(|id, handle| {
             image.topic_by_id(id.topic).is_some_and(|topic| topic.partition_count() > 1)
-                && !handle.queues().activity().with_waiting_tenants().is_empty()
+                && !groups_with_waiting_tenants(handle).is_empty()
                 && handle.leadership().serves_writes
         });
         for (id, handle) in waiting {
-            let groups = handle.queues().activity().with_waiting_tenants();
+            let groups = groups_with_waiting_tenants(&handle);
             queues.extend(groups.into_iter().map(|group| (id.topic, group)));
         }
         queues.retain(|queue| self.lowest_caller(queue).is_none());

@@ -52,6 +52,7 @@ mod status;
 pub mod summary;
 mod tenants;
 mod token;
+pub mod usage;
 mod watch;
 pub mod webhooks;
 mod work;
