@@ -18,8 +18,8 @@ use highwater_types::{PartitionId, message};
 
 use self::totals::{TenantTotal, Totals};
 
-/// The rounds without a long lease after which the jobs of a tenant no longer count as slow.
-const QUICK_ROUNDS: u32 = 8;
+/// The rounds after which a tenant that starves is released, so that others can be held back for it in turn.
+const STARVING_ROUNDS: u32 = 8;
 /// The rounds in which no rival takes a free worker, after which no tenant is held back for [`PAUSE_ROUNDS`].
 const USELESS_ROUNDS: u32 = 4;
 const PAUSE_ROUNDS: u32 = 40;
@@ -43,7 +43,7 @@ message! { Report { partition = 1, usage = 2, streams = 3 } }
 
 #[derive(Debug, Default)]
 pub(crate) struct Sharing {
-    held: BTreeMap<Tenant, Held>,
+    held: BTreeMap<Tenant, HeldTenant>,
     /// The tenants that have waited in the last round.
     waited: BTreeSet<Tenant>,
     /// About how many leases the workers can have at the same time.
@@ -58,12 +58,12 @@ pub(crate) struct Sharing {
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct HeldTenant {
     /// The number of leases that it may have.
     ceiling: u32,
     /// The rounds in a row in which it has stayed below that.
     lacking_rounds: u32,
-    quick_rounds: u32,
+    starving_rounds: u32,
     uncontested_rounds: u32,
     /// Counts its starts, so that its partitions take turns.
     turn: usize,
@@ -125,7 +125,7 @@ impl Sharing {
         }
         for (&id, _) in totals.waiting.iter().filter(|(_, total)| total.long >= share) {
             let is_starving =
-                |(rival, total): (&Tenant, &TenantTotal)| self.waited.contains(rival) && total.long * 2 < share;
+                |(rival, total): (&Tenant, &TenantTotal)| self.waited.contains(rival) && total.starves(share);
             if self.rivals(totals, id).any(is_starving) && self.held.len() < HOLDERS_MAX {
                 self.held.entry(id).or_default();
             }
@@ -138,8 +138,8 @@ impl Sharing {
         let contested: BTreeSet<Tenant> = self.held.keys().copied().filter(has_rival).collect();
         self.held.retain(|id, held| {
             let Some(total) = totals.waiting.get(id) else { return false };
-            held.quick_rounds = if total.long == 0 { held.quick_rounds + 1 } else { 0 };
-            if held.quick_rounds >= QUICK_ROUNDS {
+            held.starving_rounds = if total.starves(share) { held.starving_rounds + 1 } else { 0 };
+            if held.starving_rounds >= STARVING_ROUNDS {
                 return false;
             }
             if contested.contains(id) {

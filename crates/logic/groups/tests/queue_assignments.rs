@@ -6,7 +6,8 @@ use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::assignment::{Count, Selection, Transfer};
 use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{
-    Answer, Assignment, Backoff, Change, Command, Mark, QueueConfig, QueueRecord, QueuesImage, WorkerId, record,
+    Answer, Assignment, Backoff, Change, Command, LeaseTable, Mark, QueueConfig, QueueRecord, QueuesImage, WorkerId,
+    record,
 };
 use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 use proptest::prelude::*;
@@ -45,6 +46,14 @@ fn take(leader: &mut Leader, worker: u8) -> Option<u64> {
         Assignment::Assign { to: name(worker), messages: vec![(token, id(number))], last: Some(id(number)) },
     );
     Some(number)
+}
+
+#[test]
+fn a_queue_with_assigned_messages_is_selective() {
+    let mut leader = with_messages();
+    assert!(!leader.with_leases(LeaseTable::report_usage).is_selective);
+    take(&mut leader, 1).unwrap();
+    assert!(leader.with_leases(LeaseTable::report_usage).is_selective);
 }
 
 fn claim(worker: u8, number: u64) -> Assignment {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_groups::queue::usage::{LONG_LEASE_MS, STARTS_VALID_MS, Starts};
+use highwater_groups::queue::usage::{LONG_LEASE_MS, SELECTOR_VALID_MS, STARTS_VALID_MS, Starts};
 use highwater_groups::queue::{
     AckToken, Answer, Command, LeaseTable, Message, Outcome, QueueConfig, Share, Tenant, TenantChange, TenantLimits,
     WorkerId,
@@ -295,4 +295,18 @@ fn partitions_share_the_limits_of_the_queue() {
     let rate = "100/s".parse().unwrap();
     assert_eq!(delivered_by_three_partitions(QueueConfig { rate, ..QueueConfig::default() }), 999 + 10);
     assert_eq!(delivered_by_three_partitions(QueueConfig { concurrency: 8, ..QueueConfig::default() }), 8);
+}
+
+#[test]
+fn a_queue_is_selective_only_for_a_while_after_the_last_request_with_a_selector() {
+    let mut leader = Leader::new(QueueConfig::default(), 0);
+    leader.log_end = 5;
+    let is_selective = |leader: &mut Leader| leader.with_leases(LeaseTable::report_usage).is_selective;
+    assert!(!is_selective(&mut leader));
+    let messages = vec![Message::plain(offset(3))];
+    leader.ask(Command::AcquireAmong { worker: worker(), max: 1, terms: Default::default(), messages });
+    leader.now_ms += SELECTOR_VALID_MS - 1;
+    assert!(is_selective(&mut leader));
+    leader.now_ms += 1;
+    assert!(!is_selective(&mut leader));
 }

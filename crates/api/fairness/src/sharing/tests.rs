@@ -225,6 +225,22 @@ fn a_tenant_gets_all_workers_back_when_its_rival_is_done_and_its_turns_when_its_
 }
 
 #[test]
+fn a_tenant_that_is_held_back_becomes_a_rival_when_it_starves_itself() {
+    let mut customers = vec![customer(SLOW, 0..0); 5];
+    customers[0].partitions = 0..1;
+    customers[1].partitions = 1..2;
+    customers.push(customer(QUICK, 2..3));
+    let mut world = World::new(64, &customers);
+    world.shares();
+    assert_eq!(world.sharing.held_count(), 2);
+    world.customers[1].job_ms = 300;
+    world.customers[5].partitions = 0..0;
+    world.customers[2..5].iter_mut().for_each(|newcomer| newcomer.partitions = 2..3);
+    let shares = world.shares();
+    assert!(shares[..5].iter().all(|share| (10.0..17.0).contains(share)), "{shares:.1?}");
+}
+
+#[test]
 fn no_tenant_is_held_back_for_one_with_a_lower_priority() {
     let rival = Customer { priority: 3, ..customer(QUICK, 1..2) };
     assert!(World::new(8, &[customer(SLOW, 0..1), rival]).shares()[0] > 7.8);

@@ -33,6 +33,13 @@ pub(super) struct TenantTotal {
     pub(super) can_use_workers: bool,
 }
 
+impl TenantTotal {
+    /// Returns whether its long jobs have less than half of its share of the workers.
+    pub(super) const fn starves(&self, share: u32) -> bool {
+        self.long * 2 < share
+    }
+}
+
 impl Totals {
     pub(super) fn of(reports: &[&Report]) -> Self {
         let mut totals = Self::default();

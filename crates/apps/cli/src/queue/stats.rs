@@ -115,7 +115,7 @@ const fn limit_name(limit: QueueLimit) -> &'static str {
 
 fn limit_text(name: &str) -> String {
     match name {
-        "tenants" => "each tenant with a waiting message is at its limit".to_owned(),
+        "tenants" => "each tenant with a waiting message is at its limit, or has its share of the workers".to_owned(),
         setting => format!("the {setting} is at its limit"),
     }
 }

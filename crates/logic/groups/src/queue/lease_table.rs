@@ -105,8 +105,8 @@ pub struct LeaseTable {
     bucket: Bucket,
     /// True if a worker has got all the leases that the queue allowed since the last report of the usage.
     has_reached_limit: bool,
-    /// True once a worker has asked for only some of the messages.
-    has_selectors: bool,
+    /// The time until which a worker that has asked for only some of the messages counts as present.
+    selective_until: Moment,
     /// The leased messages that have taken no token, because they are evicted.
     evicted: BTreeSet<Offset>,
     /// The keys that are held, and the messages that wait for them.
@@ -168,7 +168,7 @@ impl LeaseTable {
             tenants: Tenants::new(View { queue, context }),
             bucket: Bucket::default(),
             has_reached_limit: false,
-            has_selectors: false,
+            selective_until: Moment::default(),
             evicted: BTreeSet::new(),
             keys: Keys::default(),
             deadlines: OffsetSet::default(),

@@ -11,6 +11,8 @@ use super::Tenant;
 pub const LONG_LEASE_MS: u64 = 250;
 /// The time after which [`Starts`] no longer apply, so that the loss of their sender stops no tenant.
 pub const STARTS_VALID_MS: u64 = 1_000;
+/// The time after its last request for which a worker with a selector counts as present.
+pub const SELECTOR_VALID_MS: u64 = 10_000;
 /// The most tenants that a partition reports for having leases.
 pub const HOLDERS_MAX: usize = 64;
 /// The most tenants that it reports for being next.

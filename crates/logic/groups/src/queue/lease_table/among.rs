@@ -11,6 +11,7 @@ use super::breaker::Permit;
 use super::fairness::room_ahead;
 use super::slots::{Slot, State};
 use super::step::{Step, View};
+use crate::queue::usage::SELECTOR_VALID_MS;
 use crate::queue::{Message, Order, Stall, WorkerId};
 
 impl LeaseTable {
@@ -28,7 +29,7 @@ impl LeaseTable {
         messages: &[Message],
     ) -> (Vec<Offset>, Option<Stall>) {
         let view = step.view;
-        self.has_selectors = true;
+        self.selective_until = view.now().plus_ms(SELECTOR_VALID_MS);
         let (room, permit) = match self.room(view, self.workers.in_flight(worker)) {
             Ok(((room, _), Permit::Probe)) => (room.min(1), Permit::Probe),
             Ok(((room, _), permit)) => (room, permit),

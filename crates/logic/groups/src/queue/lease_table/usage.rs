@@ -44,7 +44,7 @@ impl LeaseTable {
             provisional: leases.values().map(|own| own.provisional).sum(),
             finished: self.tenants.take_finished(),
             waiting: self.tenants.waiting_count(),
-            is_selective: self.has_selectors || queue.config().is_share_group(),
+            is_selective: self.is_selective(view),
             tenants,
         }
     }
@@ -53,6 +53,12 @@ impl LeaseTable {
     pub fn hold_back(&mut self, starts: &Starts, queue: &Queue, context: &Context) {
         self.tenants.advance(View { queue, context });
         self.tenants.set_starts(starts);
+    }
+
+    /// Consumers of streams and of share groups choose their partitions, and those with selectors their messages.
+    fn is_selective(&self, view: View<'_>) -> bool {
+        let (assigned, _) = self.assigned_span();
+        assigned > 0 || view.queue.config().is_share_group() || view.now() < self.selective_until
     }
 
     fn leases_by_tenant(&self, view: View<'_>) -> BTreeMap<TenantIndex, Leases> {
