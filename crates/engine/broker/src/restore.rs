@@ -5,6 +5,7 @@
 //! | `archive`, `copies` | stores the metadata, the groups and the ends of partitions |
 //! | `urgency` | how a stop makes these and the records go to the bucket at once |
 //! | `plan` | finds how far each partition comes back |
+//! | `queue_groups` | gives all partitions of a topic the same queue groups |
 //! | `seed` | what the first replicas of a restored partition begin their logs with |
 //! | `cluster` | prepares the data directory of a new cluster's first node |
 //! | `deleted` | restores a deleted topic, or removes its objects after the grace period |
@@ -20,6 +21,7 @@ mod copies;
 mod deleted;
 mod error;
 mod plan;
+mod queue_groups;
 mod seed;
 mod urgency;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_groups::queue::erased::Erasure;
-use highwater_groups::queue::{Change, DropCause, QueueRecord, QueuesImage};
+use highwater_groups::queue::{Change, DropCause, GroupId, Pause, Queue, QueueConfig, QueueRecord, QueuesImage};
 use highwater_tier::{Catalog, Manifest};
 use highwater_types::wire::{self, DecodeError};
 use highwater_types::{LogIndex, Offset, OffsetRange, RecordId};
@@ -15,6 +15,28 @@ use super::transactions::{self, Transactions};
 use super::{PartitionHandle, ProducerLimits};
 use crate::queues::SharedQueues;
 use crate::raft::GroupState;
+
+/// What a queue group has apart from its messages.
+#[derive(Debug)]
+pub(crate) struct GroupSetup {
+    config: QueueConfig,
+    pub(crate) pause: Option<Pause>,
+    tenant_limits: Option<Change>,
+}
+
+impl GroupSetup {
+    pub(crate) fn of(queue: &Queue) -> Self {
+        Self { config: *queue.config(), pause: queue.pause().cloned(), tenant_limits: queue.copy_of_tenant_limits() }
+    }
+
+    /// Returns the records that create such a group.
+    pub(crate) fn records(&self, group: &GroupId, start: Offset) -> Vec<QueueRecord> {
+        let configured = Change::Configured { config: Box::new(self.config), start };
+        let paused = Change::Paused { pause: self.pause.clone() };
+        let changes = [configured, paused].into_iter().chain(self.tenant_limits.clone());
+        changes.map(|change| QueueRecord { group: group.clone(), change }).collect()
+    }
+}
 
 impl PartitionHandle {
     /// Returns the manifest by which the partition comes back without records: its end, and empty queues.
@@ -27,13 +49,7 @@ impl PartitionHandle {
             queues.replay_entry(LogIndex::new(0), &changes.map(QueueRecord::of_partition));
         }
         for (index, (group, queue)) in (1..).map(LogIndex::new).zip(self.queues.image().queues()) {
-            let changes = [
-                Change::Configured { config: Box::new(*queue.config()), start: committed },
-                Change::Paused { pause: queue.pause().cloned() },
-            ];
-            let changes = changes.into_iter().chain(queue.copy_of_tenant_limits());
-            let records: Vec<_> = changes.map(|change| QueueRecord { group: group.clone(), change }).collect();
-            queues.replay_entry(index, &records);
+            queues.replay_entry(index, &GroupSetup::of(queue).records(group, committed));
         }
         let queues = queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
         let gaps = self.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect();
@@ -47,15 +63,18 @@ pub(crate) fn records(manifest: &Manifest) -> OffsetRange {
     OffsetRange::new(readable(manifest.catalog.start()), readable(manifest.catalog.end()))
 }
 
+/// Returns the queues as they were stored.
+pub(crate) fn queues(manifest: &Manifest) -> Result<QueuesImage, DecodeError> {
+    if manifest.queues.is_empty() { Ok(QueuesImage::default()) } else { QueuesImage::from_bytes(&manifest.queues) }
+}
+
 /// Returns the state before the gap that ends at `continues_at`, after the index of the last entry that it includes. It
 /// has the objects of `catalog`, which are none if the records are copied into the log.
 pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset) -> Result<(u64, Bytes), DecodeError> {
     let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
     let end = records(manifest).end;
     deleted_below.advance(manifest.log_start);
-    if !manifest.queues.is_empty() {
-        *queues.lock() = without(&QueuesImage::from_bytes(&manifest.queues)?, OffsetRange::new(end, continues_at));
-    }
+    *queues.lock() = without(&self::queues(manifest)?, OffsetRange::new(end, continues_at));
     let index = queues.lock().revision().map_or(0, LogIndex::get);
     let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
     *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..catalog.clone() });
@@ -88,7 +107,7 @@ pub(super) fn endings(queues: &QueuesImage, lost: OffsetRange) -> impl Iterator<
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::{DeathCause, GroupId};
+    use highwater_groups::queue::DeathCause;
     use highwater_types::Timestamp;
 
     use super::*;

@@ -11,6 +11,7 @@ use highwater_tier::{Catalog, Folder, Manifest, Tier, TierError};
 use highwater_types::{Offset, OffsetRange, PartitionId, Timestamp, TopicPartition};
 
 use super::copies::{StateCopy, get_sealed, keys};
+use super::queue_groups::QueueGroups;
 use super::seed::Seed;
 use super::{CONCURRENT_MAX, RestoreError, Result};
 use crate::clock::Clock;
@@ -80,6 +81,17 @@ pub(super) fn all<'a, T: Send + 'a>(work: Vec<BoxFuture<'a, Result<T>>>) -> BoxF
     stream::iter(work).buffered(CONCURRENT_MAX).try_collect().boxed()
 }
 
+/// What the bucket has of a partition.
+struct Stored {
+    folder: Folder,
+    /// The manifest by which it comes back.
+    manifest: Manifest,
+    /// True if that lists the copy of a compacted partition.
+    is_copy: bool,
+    outline: Manifest,
+    known_term: u64,
+}
+
 /// Reads what a restore is based on.
 #[derive(Debug)]
 pub(super) struct Source {
@@ -114,32 +126,46 @@ impl Source {
     }
 
     pub(super) async fn plan(&self, topic: &Arc<Topic>) -> Result<TopicPlan> {
-        let partitions = topic.numbered_partitions().map(|(number, _)| self.partition(topic, number).boxed()).collect();
-        Ok(TopicPlan::new(topic, all(partitions).await?, &self.clock))
+        let reads = topic.numbered_partitions().map(|(number, _)| self.stored(topic, number).boxed());
+        let mut stored = all(reads.collect()).await?;
+        let groups = QueueGroups::of(stored.iter().map(|partition| &partition.manifest))?;
+        for partition in &mut stored {
+            groups.add_missing(&mut partition.manifest)?;
+        }
+        let partitions = stored.into_iter().map(|partition| self.partition(topic, partition).boxed());
+        Ok(TopicPlan::new(topic, all(partitions.collect()).await?, &self.clock))
     }
 
-    async fn partition(&self, topic: &Topic, partition: PartitionId) -> Result<PartitionPlan> {
+    async fn stored(&self, topic: &Topic, partition: PartitionId) -> Result<Stored> {
         let folder = self.tier.folder(TopicPartition { topic: topic.home(), partition });
-        let stored = self.unless_damaged(folder.newest_manifest().await)?;
+        let tiered = self.unless_damaged(folder.newest_manifest().await)?;
         let copy = if topic.settings.is_copied() {
             self.unless_damaged(whole_copy(folder.clone().of_copy()).await)?
         } else {
             None
         };
         let outline = self.outlines.get(&TopicPartition { topic: topic.id, partition }).cloned().unwrap_or_default();
+        let known_term = tiered.iter().chain(&copy).map(|manifest| manifest.term).fold(outline.term, u64::max);
+        let is_copy = copy.is_some();
         // A topic that has left the bucket no longer updates its manifests.
-        let is_current = |manifest: &&Manifest| topic.settings.tiering().is_some() || manifest.catalog.end().is_some();
-        let manifest = copy.as_ref().or(stored.as_ref().filter(is_current)).unwrap_or(&outline);
-        let records = restored::records(manifest);
+        let is_current = |manifest: &Manifest| topic.settings.tiering().is_some() || manifest.catalog.end().is_some();
+        let manifest = copy.or(tiered.filter(is_current)).unwrap_or_else(|| outline.clone());
+        Ok(Stored { folder, manifest, is_copy, outline, known_term })
+    }
+
+    async fn partition(&self, topic: &Topic, stored: Stored) -> Result<PartitionPlan> {
+        let Stored { folder, manifest, is_copy, outline, known_term } = stored;
+        let records = restored::records(&manifest);
         let earlier = topic.origin.as_ref().map(|origin| origin.continued_at).unwrap_or_default();
         let known = records.end.max(manifest.committed).max(outline.committed);
         let continues_at = known.max(earlier).saturating_add(self.skip);
-        let (mut copied, mut tiered) = (Catalog::default(), manifest.catalog.clone());
-        if copy.is_some() {
+        let mut copied = Catalog::default();
+        let mut tiered = manifest.catalog.clone();
+        if is_copy {
             copied.spans =
                 std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
         }
-        let (index, state) = restored::state(manifest, &tiered, continues_at)?;
+        let (index, state) = restored::state(&manifest, &tiered, continues_at)?;
         let mut missing = folder.lost(&tiered, records.start).await?;
         missing
             .extend(without_gaps(OffsetRange::new(records.end, known), [&manifest.gaps[..], &outline.gaps].concat()));
@@ -147,7 +173,7 @@ impl Source {
             records,
             newest: manifest.catalog.spans.iter().map(|span| span.newest).max().filter(|_| !records.is_empty()),
             missing,
-            known_term: stored.iter().chain(&copy).map(|manifest| manifest.term).fold(outline.term, u64::max),
+            known_term,
             seed: Seed { index, state, end: records.end, continues_at, made: self.clock.now(), copied },
         })
     }

@@ -4,6 +4,7 @@ use highwater_bucket::object_store::limit::LimitStore;
 use highwater_bucket::object_store::memory::InMemory;
 use highwater_bucket::object_store::{GetResult, ObjectStoreExt};
 use highwater_bucket::{Bucket, BucketOptions};
+use highwater_groups::queue::{GroupId, QueueConfig, TenantChange, TenantLimits};
 use highwater_storage::disk::sim::SimDisk;
 use highwater_tier::Tier;
 
@@ -290,6 +291,40 @@ async fn an_orderly_stop_uploads_what_waits_and_a_restore_names_what_it_lacks() 
         (plan.records.len(), Vec::from_iter(plan.missing.iter().map(|range| (range.start.get(), range.end.get()))))
     });
     assert_eq!(found, [(2, vec![]), (0, vec![(0, 1)]), (0, vec![])]);
+}
+
+#[tokio::test]
+async fn a_queue_group_that_one_partition_has_stored_comes_back_in_all() {
+    let [old, new] = [(); 2].map(|()| TempDir::new().unwrap());
+    let store = Arc::default();
+    let group = GroupId::new("mail").unwrap();
+    let config = QueueConfig { attempts_max: 17, ..QueueConfig::default() };
+    let limits = TenantLimits { rate: None, concurrency: Some(2) };
+    let led = async |node: &Node, topic, number| {
+        let partition = || node.router().partition(&name(topic), PartitionId::new(number));
+        until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
+        partition().unwrap()
+    };
+    let node = start(&old, &tier(&store, DAY, DAY)).await;
+    create(&node, CreateTopic { partitions: 2, ..tiered("kept") }).await;
+    create(&node, topic("local", 2)).await;
+    for topic in ["kept", "local"] {
+        send(&node, topic, b"tea").await;
+        let tenants = vec![TenantChange { tenant: "acme".into(), resets: true, limits }];
+        led(&node, topic, 1).await.queues().create_with_tenants(&group, config, tenants, false).await.unwrap();
+    }
+    node.shutdown().await.unwrap();
+
+    restore_into(&new, tier(&store, DAY, DAY)).restore().await.unwrap();
+    let node = start(&new, &tier(&store, DAY, DAY)).await;
+    for (topic, has_record) in [("kept", true), ("local", false)] {
+        let queues = led(&node, topic, 0).await.queues().image();
+        let queue = queues.queue(&group).unwrap();
+        assert_eq!(queue.config().attempts_max, 17);
+        assert_eq!(queue.tenant_limits().get("acme"), Some(&limits));
+        assert_eq!(queue.is_open(Offset::ZERO), has_record);
+    }
+    node.shutdown().await.unwrap();
 }
 
 #[tokio::test]
