@@ -2,8 +2,11 @@
 
 use highwater_api_core::Decoded;
 use highwater_api_core::error::ApiError;
+use highwater_metadata::plan::Survey;
 use highwater_metadata::{Assignment, Command};
+use highwater_notation::text::size;
 use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicName, TopicPartition};
+use tokio::sync::OnceCell;
 
 use crate::LogService;
 
@@ -54,6 +57,37 @@ pub enum ReassignmentFault {
     Nodes,
 }
 
+/// The sizes of disks and partitions. Measuring them asks all nodes, so the moves of a request share the result.
+#[derive(Debug, Default)]
+pub struct Sizes(OnceCell<Survey>);
+
+impl Sizes {
+    /// Refuses a move that would fill a disk, because its node would then refuse the records of all its partitions.
+    async fn check_room(&self, service: &LogService, at: TopicPartition, target: &[NodeId]) -> Result<(), ApiError> {
+        let image = service.router.image();
+        // The controller refuses another move of a moving partition.
+        let Some(assignment) = image.assignment(at).filter(|assignment| !assignment.is_moving()) else { return Ok(()) };
+        for node in target.iter().copied().filter(|node| !assignment.holds(*node)) {
+            let survey = self.0.get_or_init(|| Box::pin(measure(service))).await;
+            let needed = survey.usage(at).bytes;
+            if let Some(room) = survey.room_of(node, &image).filter(|room| *room <= needed) {
+                return Err(ApiError::invalid(format!(
+                    "the partition has {}, and node {node} has room for {} on its disk; free space there, or choose another node",
+                    size(needed),
+                    size(room)
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A survey counts a silent node as one without room, which must not keep an operator from moving a partition.
+async fn measure(service: &LogService) -> Survey {
+    let surveyed = service.cluster_description.survey(false).await;
+    if surveyed.is_complete { surveyed.survey } else { Survey::default() }
+}
+
 /// Returns the partitions of clients' topics that are moving.
 pub fn list(service: &LogService) -> Vec<Reassignment> {
     let image = service.router.image();
@@ -67,11 +101,11 @@ pub fn list(service: &LogService) -> Vec<Reassignment> {
 }
 
 /// Starts or cancels the move of a partition.
-pub async fn alter(service: &LogService, request: Move) -> Result<(), ReassignmentError> {
+pub async fn alter(service: &LogService, request: Move, sizes: &Sizes) -> Result<(), ReassignmentError> {
     let at = service.any_topic(&request.topic).and_then(|topic| topic.partition(request.partition));
     let at = at.map_err(|failure| ReassignmentError { fault: None, failure })?;
     match request.target {
-        Some(Ok(target)) => reassign(service, at, target, request.may_resize).await,
+        Some(Ok(target)) => reassign(service, at, target, request.may_resize, sizes).await,
         Some(Err(failure)) => Err(ReassignmentError { fault: Some(ReassignmentFault::Nodes), failure }),
         None => cancel(service, at).await,
     }
@@ -83,7 +117,11 @@ pub async fn reassign(
     at: TopicPartition,
     target: Vec<NodeId>,
     may_resize: bool,
+    sizes: &Sizes,
 ) -> Result<(), ReassignmentError> {
+    if let Err(failure) = sizes.check_room(service, at, &target).await {
+        return Err(ReassignmentError { fault: Some(ReassignmentFault::Nodes), failure });
+    }
     // An older controller knows only moves that keep the number of replicas.
     let may_resize = may_resize && service.router.image().feature_level() >= FeatureLevel::TEN;
     let command = match may_resize {

@@ -177,7 +177,8 @@ impl AdminService {
     pub(crate) async fn move_replicas(&self, request: v1::MoveReplicasRequest) -> Result<v1::MoveReplicasResponse> {
         let partition = self.existing_partition(&request.topic, request.partition)?;
         let target = request.replicas.iter().copied().map(NodeId::new).collect();
-        reassignments::reassign(self, partition, target, false).await.map_err(|error| error.failure)?;
+        let sizes = reassignments::Sizes::default();
+        reassignments::reassign(self, partition, target, false, &sizes).await.map_err(|error| error.failure)?;
         Ok(v1::MoveReplicasResponse {})
     }
 

@@ -103,8 +103,9 @@ impl Client {
         Box::pin(async move {
             let grant = self.0.authorize(ACTION, &[Access::cluster(Alter)], &String::new)?;
             let mut results = Vec::with_capacity(moves.len());
+            let sizes = reassignments::Sizes::default();
             for request in moves {
-                results.push(reassignments::alter(&self.0, request).await);
+                results.push(reassignments::alter(&self.0, request, &sizes).await);
             }
             let failure = results.iter().find_map(|result| result.as_ref().err());
             let _in_results = grant.end(failure.map_or(Ok(()), |error| Err(error.failure.clone())));

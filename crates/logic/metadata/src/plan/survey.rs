@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use highwater_types::{NodeId, TopicPartition};
 
+use crate::image::MetadataImage;
+
 /// A disk is relieved while its node's logs take more than this part of the space that they can have, in percent.
 const FILLING_PERCENT: u64 = 80;
 /// A balance or a relief fills no disk beyond this. The distance keeps a partition from being moved on at once.
@@ -30,6 +32,14 @@ pub struct Survey {
 impl Survey {
     pub fn usage(&self, partition: TopicPartition) -> Usage {
         self.partitions.get(&partition).copied().unwrap_or_default()
+    }
+
+    /// Returns the bytes that a node can take beside the replicas that it holds or is to hold, if its disk is known.
+    pub fn room_of(&self, node: NodeId, image: &MetadataImage) -> Option<u64> {
+        let disk = self.disks.get(&node)?;
+        let held = image.partitions().filter(|(_, _, assignment)| assignment.holds(node));
+        let bytes = held.map(|(partition, ..)| self.usage(partition).bytes).fold(0, u64::saturating_add);
+        Some(disk.capacity_bytes.saturating_sub(bytes))
     }
 }
 
