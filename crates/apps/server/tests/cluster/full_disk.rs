@@ -6,16 +6,21 @@ use highwater_types::{PartitionId, TopicPartition};
 
 use super::harness::{Cluster, Wire, run, until};
 
+async fn with_a_full_first_node() -> Cluster {
+    let mut cluster = Cluster::of(3, Wire::Memory);
+    // More than any disk has free.
+    cluster.set("data.free_bytes_min", "1000000GiB");
+    let full = cluster.begin(1);
+    cluster.set("data.free_bytes_min", "16MiB");
+    cluster.start_some(&[2, 3]).await;
+    cluster.finish(1, full).await.unwrap();
+    cluster
+}
+
 #[test]
 fn leadership_goes_to_nodes_with_room_and_writing_goes_on() {
     run(async {
-        let mut cluster = Cluster::of(3, Wire::Memory);
-        // More than any disk has free.
-        cluster.set("data.free_bytes_min", "1000000GiB");
-        let full = cluster.begin(1);
-        cluster.set("data.free_bytes_min", "16MiB");
-        cluster.start_some(&[2, 3]).await;
-        cluster.finish(1, full).await.unwrap();
+        let mut cluster = with_a_full_first_node().await;
         // Each node is the preferred leader of one partition.
         let topic = cluster.create_topic("orders", 3, 3).await;
         for partition in 0..3 {
@@ -43,12 +48,7 @@ fn leadership_goes_to_nodes_with_room_and_writing_goes_on() {
 #[test]
 fn a_partition_is_not_moved_to_a_node_without_room() {
     run(async {
-        let mut cluster = Cluster::of(3, Wire::Memory);
-        cluster.set("data.free_bytes_min", "1000000GiB");
-        let starting = cluster.begin(1);
-        cluster.set("data.free_bytes_min", "16MiB");
-        cluster.start_some(&[2, 3]).await;
-        cluster.finish(1, starting).await.unwrap();
+        let mut cluster = with_a_full_first_node().await;
         let id_of = |number| cluster.server(number).node().router().node();
         let admin = cluster.client().await.admin();
         let partition = PartitionId::new(0);
