@@ -69,6 +69,21 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     fn unsigned(&mut self, bytes_max: usize) -> Result<u64, RecordProblem> {
+        // Nearly all numbers of a record have one or two bytes.
+        match self.rest {
+            [low @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(u64::from(*low))
+            }
+            [low, high @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(u64::from(low & 0x7f) | u64::from(*high) << 7)
+            }
+            _ => self.long_unsigned(bytes_max),
+        }
+    }
+
+    fn long_unsigned(&mut self, bytes_max: usize) -> Result<u64, RecordProblem> {
         let mut value = 0_u64;
         for (position, &byte) in self.rest.iter().take(bytes_max).enumerate() {
             let bits = u64::from(byte & 0x7f);

@@ -20,10 +20,16 @@ pub(super) struct RawRecord<'a> {
     headers: Cursor<'a>,
 }
 
-impl<'a> RawRecord<'a> {
-    /// Takes the next record from `records`.
+/// A record of which only the fields before its key are parsed.
+struct RecordStart<'a> {
+    timestamp_delta: i64,
+    offset_delta: i32,
+    body: Cursor<'a>,
+}
+
+impl<'a> RecordStart<'a> {
     #[inline]
-    pub(super) fn take(records: &mut Cursor<'a>) -> Result<Self, RecordProblem> {
+    fn take(records: &mut Cursor<'a>) -> Result<Self, RecordProblem> {
         let length = records.varint()?;
         let length = usize::try_from(length).map_err(|_| RecordProblem::NegativeLength { length })?;
         let mut body = Cursor::new(records.slice(length).ok_or(RecordProblem::Truncated)?);
@@ -31,6 +37,25 @@ impl<'a> RawRecord<'a> {
         let [_attributes] = body.array().ok_or(RecordProblem::Truncated)?;
         let timestamp_delta = body.varlong()?;
         let offset_delta = body.varint()?;
+        Ok(Self { timestamp_delta, offset_delta, body })
+    }
+}
+
+impl<'a> RawRecord<'a> {
+    /// Skips the next record, and returns its offset delta; `None` if its place is unclear.
+    ///
+    /// A record with the `expected` delta has that place even if it is invalid, so the rest of it is not parsed.
+    #[inline]
+    pub(super) fn skip(records: &mut Cursor<'a>, expected: u32) -> Option<u32> {
+        let mut whole = *records;
+        let delta = u32::try_from(RecordStart::take(records).ok()?.offset_delta).ok()?;
+        (delta == expected || Self::take(&mut whole).is_ok()).then_some(delta)
+    }
+
+    /// Takes the next record from `records`.
+    #[inline]
+    pub(super) fn take(records: &mut Cursor<'a>) -> Result<Self, RecordProblem> {
+        let RecordStart { timestamp_delta, offset_delta, mut body } = RecordStart::take(records)?;
         let key = body.nullable()?;
         let value = body.nullable()?;
         let count = body.varint()?;

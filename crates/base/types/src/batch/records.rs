@@ -159,7 +159,7 @@ impl Records {
             u32::try_from(offset.min(self.header.next_offset()).records_since(self.header.base_offset)).unwrap_or(0);
         let mut cursor = Cursor::new(self.data.get(self.position..).unwrap_or_default());
         while self.offset_delta_next < end && self.taken < self.header.record_count {
-            let delta = RawRecord::take(&mut cursor).ok().and_then(|raw| u32::try_from(raw.offset_delta).ok());
+            let delta = RawRecord::skip(&mut cursor, self.offset_delta_next);
             let Some(delta) = delta.filter(|delta| (self.offset_delta_next..end).contains(delta)) else { return };
             self.position = self.data.len() - cursor.remaining();
             (self.taken, self.offset_delta_next) = (self.taken + 1, delta + 1);
