@@ -133,17 +133,7 @@ impl RangeSet {
 
     /// Returns the range that contains an offset.
     pub fn range_of(&self, offset: Offset) -> Option<OffsetRange> {
-        let (first, block) = self.block_around(offset)?;
-        let wanted = offset.records_since(*first);
-        // Each message of a queue is looked up, so this adds distances and builds only the range that it finds.
-        let mut rest = &*block.encoded;
-        let mut start = 0;
-        let mut end = 0;
-        while end <= wanted {
-            start = end + take_length(&mut rest)?;
-            end = start + take_length(&mut rest)?;
-        }
-        (start <= wanted).then(|| OffsetRange::new(first.saturating_add(start), first.saturating_add(end)))
+        ranges_of(self.block_around(offset)?).find(|range| offset < range.end).filter(|range| range.start <= offset)
     }
 
     /// Returns the ranges that start at or after an offset, in order.
