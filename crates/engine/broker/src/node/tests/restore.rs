@@ -10,6 +10,7 @@ use highwater_tier::Tier;
 
 use super::on_a_simulated_disk::sim_options;
 use super::*;
+use crate::partition::PartitionHandle;
 use crate::restore::{RestoreError, RestoreOptions, SKIPPED_OFFSETS};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -37,9 +38,15 @@ fn tiered(named: &str) -> CreateTopic {
     CreateTopic { settings: vec![("remote.storage.enable".into(), "true".into())], ..topic(named, 1) }
 }
 
-async fn send(node: &Node, topic: &str, value: &[u8]) -> u64 {
-    let partition = || node.router().partition(&name(topic), PartitionId::new(0));
+/// Returns a partition once the node leads it.
+async fn led(node: &Node, topic: &str, number: u32) -> PartitionHandle {
+    let partition = || node.router().partition(&name(topic), PartitionId::new(number));
     until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
+    partition().unwrap()
+}
+
+async fn send(node: &Node, topic: &str, value: &[u8]) -> u64 {
+    led(node, topic, 0).await;
     append(node, topic, value).await.unwrap().get()
 }
 
@@ -248,12 +255,10 @@ fn with(mut topic: CreateTopic, settings: &str) -> CreateTopic {
 }
 
 async fn set(node: &Node, topic: &str, key: &str, value: Option<&str>) {
-    let partition = || node.router().partition(&name(topic), PartitionId::new(0));
-    until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
+    let handle = led(node, topic, 0).await;
     let (mut builder, now) = (BatchBuilder::new(Compression::None), Clock::system().now());
     builder.append(now, Some(key.as_bytes()), value.map(str::as_bytes), highwater_types::batch::NO_HEADERS).unwrap();
     let (batch, permit) = (ValidBatch::check(builder.finish().unwrap(), 1 << 20).unwrap(), ByteBudget::new(1 << 20));
-    let handle = partition().unwrap();
     handle.append(batch, Acks::Quorum, permit.acquire(1).await.unwrap()).await.unwrap().await.unwrap();
 }
 
@@ -300,11 +305,6 @@ async fn a_queue_group_that_one_partition_has_stored_comes_back_in_all() {
     let group = GroupId::new("mail").unwrap();
     let config = QueueConfig { attempts_max: 17, ..QueueConfig::default() };
     let limits = TenantLimits { rate: None, concurrency: Some(2) };
-    let led = async |node: &Node, topic, number| {
-        let partition = || node.router().partition(&name(topic), PartitionId::new(number));
-        until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
-        partition().unwrap()
-    };
     let node = start(&old, &tier(&store, DAY, DAY)).await;
     create(&node, CreateTopic { partitions: 2, ..tiered("kept") }).await;
     create(&node, topic("local", 2)).await;
