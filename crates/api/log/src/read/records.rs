@@ -213,7 +213,8 @@ pub fn kept_message_of(mut record: Record, is_compressed: bool) -> v1::Record {
 }
 
 pub fn message_of(record: Record) -> v1::Record {
-    let header = |header: batch::RecordHeader| v1::Header { name: header.name.to_string(), value: header.value };
+    let header =
+        |header: batch::RecordHeader| v1::Header { name: header.name.as_str().to_owned(), value: header.value };
     v1::Record {
         offset: record.offset.to_wire(),
         timestamp_ms: Some(record.timestamp.as_ms()),

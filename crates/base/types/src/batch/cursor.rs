@@ -41,7 +41,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes a 32-bit integer.
-    #[inline]
+    #[inline(always)]
     pub(super) fn varint(&mut self) -> Result<i32, RecordProblem> {
         let raw = self.unsigned(5)?;
         let raw = u32::try_from(raw).map_err(|_| RecordProblem::VarintTooLong)?;
@@ -67,7 +67,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn unsigned(&mut self, bytes_max: usize) -> Result<u64, RecordProblem> {
         // Nearly all numbers of a record have one or two bytes.
         match self.rest {
@@ -83,6 +83,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    #[inline(never)]
     fn long_unsigned(&mut self, bytes_max: usize) -> Result<u64, RecordProblem> {
         let mut value = 0_u64;
         for (position, &byte) in self.rest.iter().take(bytes_max).enumerate() {

@@ -28,7 +28,7 @@ struct RecordStart<'a> {
 }
 
 impl<'a> RecordStart<'a> {
-    #[inline]
+    #[inline(always)]
     fn take(records: &mut Cursor<'a>) -> Result<Self, RecordProblem> {
         let length = records.varint()?;
         let length = usize::try_from(length).map_err(|_| RecordProblem::NegativeLength { length })?;

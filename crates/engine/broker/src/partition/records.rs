@@ -110,14 +110,17 @@ fn after(offsets: &[Offset], from: Offset) -> &[Offset] {
     offsets.get(first..).unwrap_or_default()
 }
 
+/// Returns the part of the sorted `offsets` that lies in a batch.
+fn within<'a>(offsets: &'a [Offset], batch: &BatchHeader) -> &'a [Offset] {
+    let rest = after(offsets, batch.base_offset);
+    let count = rest.partition_point(|offset| *offset < batch.next_offset());
+    rest.get(..count).unwrap_or_default()
+}
+
 /// Keeps only batches that hold a requested offset, so that a few scattered messages do not cost the decoding of all
 /// records between them.
 fn holding(batches: Vec<Bytes>, requested: &[Offset]) -> Vec<Bytes> {
-    let holds_some = |batch: &Bytes| {
-        BatchHeader::read(batch).map_or(true, |head| {
-            after(requested, head.base_offset).first().is_some_and(|offset| *offset < head.next_offset())
-        })
-    };
+    let holds_some = |batch: &Bytes| BatchHeader::read(batch).map_or(true, |head| !within(requested, &head).is_empty());
     batches.into_iter().filter(holds_some).collect()
 }
 
@@ -131,7 +134,7 @@ fn taken(
     let mut decompressed = Decompressed::for_kept_records(memory);
     for bytes in batches {
         let head = BatchHeader::read(&bytes)?;
-        for (offset, record) in each_record(bytes)?.among(requested) {
+        for (offset, record) in each_record(bytes)?.among(within(requested, &head)) {
             decompressed.count(&head, &record);
             if decompressed.is_enough() && !taken.is_empty() {
                 return Ok((taken, Some(offset)));
