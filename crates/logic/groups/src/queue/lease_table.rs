@@ -22,6 +22,7 @@ mod attempts;
 mod backlog;
 mod breaker;
 mod bucket;
+mod chunked;
 mod commit;
 mod dead_limit;
 mod deadlines;

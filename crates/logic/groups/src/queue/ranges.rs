@@ -36,26 +36,46 @@ struct Block {
     offsets: u64,
 }
 
-fn ranges_of<'a>((start, block): (&Offset, &'a Block)) -> impl Iterator<Item = OffsetRange> + use<'a> {
-    let (mut rest, mut end) = (&*block.encoded, *start);
-    std::iter::from_fn(move || {
-        rest.first()?;
-        let start = end.saturating_add(take_length(&mut rest)?);
-        end = start.saturating_add(take_length(&mut rest)?);
-        Some(OffsetRange { start, end })
-    })
+fn ranges_of<'a>((start, block): (&Offset, &'a Block)) -> BlockRanges<'a> {
+    BlockRanges { rest: &block.encoded, end: *start }
 }
 
-/// Splits off the length of a gap or a range. Where there are many ranges, most lengths have one byte.
-#[inline]
-fn take_length(rest: &mut &[u8]) -> Option<u64> {
-    if let Some((&byte, after)) = rest.split_first()
-        && byte < 0x80
-    {
-        *rest = after;
-        return Some(byte.into());
+struct BlockRanges<'a> {
+    rest: &'a [u8],
+    /// The end of the previous range.
+    end: Offset,
+}
+
+impl Iterator for BlockRanges<'_> {
+    type Item = OffsetRange;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<OffsetRange> {
+        let (gap, length) = match *self.rest {
+            [] => return None,
+            // Where there are many ranges, most numbers have one byte.
+            [gap @ ..0x80, length @ ..0x80, ref rest @ ..] => {
+                self.rest = rest;
+                (gap.into(), length.into())
+            }
+            _ => self.take_long()?,
+        };
+        let start = self.end.saturating_add(gap);
+        self.end = start.saturating_add(length);
+        Some(OffsetRange { start, end: self.end })
     }
-    take_number(rest).ok()
+}
+
+impl BlockRanges<'_> {
+    /// Takes the lengths of a gap and of the range behind it.
+    #[inline]
+    fn take_long(&mut self) -> Option<(u64, u64)> {
+        let mut rest = self.rest;
+        let gap = take_number(&mut rest).ok()?;
+        let length = take_number(&mut rest).ok()?;
+        self.rest = rest;
+        Some((gap, length))
+    }
 }
 
 impl RangeSet {

@@ -32,6 +32,7 @@ impl LeaseTable {
     fn apply(&mut self, view: View<'_>, change: &Change) {
         match change {
             Change::Acked { ranges } | Change::Dropped { ranges, .. } => {
+                self.preload_tenants(ranges.iter().map(|range| range.start));
                 for range in ranges {
                     self.absent.remove(*range);
                     self.remove_range(view, *range);

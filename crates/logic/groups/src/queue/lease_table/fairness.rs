@@ -11,6 +11,7 @@ use highwater_types::{Offset, OffsetRange};
 use super::LeaseTable;
 use super::slots::TenantIndex;
 use super::step::View;
+use super::tenants::CACHED_TENANTS;
 use crate::queue::tenant_runs::Run;
 use crate::queue::{Context, Message, Order, Queue, Scan, TenantRuns};
 
@@ -18,6 +19,14 @@ impl LeaseTable {
     /// Returns whether any message that is tracked has a tenant.
     pub fn has_tenants(&self) -> bool {
         self.tenants.count() > 0
+    }
+
+    /// Loads the tenants of messages into the CPU's cache, if they are too many to be there anyway.
+    pub(super) fn preload_tenants(&self, offsets: impl Iterator<Item = Offset>) {
+        if self.tenants.count() > CACHED_TENANTS {
+            let tenants: Vec<_> = offsets.filter_map(|offset| Some(self.slots.get(offset)?.tenant)).collect();
+            self.tenants.preload(&tenants);
+        }
     }
 
     /// Returns the part of the log to scan for tenants that are short of deliverable messages.

@@ -54,6 +54,11 @@ impl ReadyMessages {
         was_ready
     }
 
+    /// Loads the places of a tenant into the CPU's cache.
+    pub(super) fn preload(&self, tenant: TenantIndex) {
+        self.by_offset.preload(tenant);
+    }
+
     /// Frees the memory of all tenants but the first `count`. They have no messages.
     pub(super) fn truncate(&mut self, count: usize) {
         self.by_offset.truncate(count);

@@ -99,16 +99,15 @@ impl LeaseTable {
             accepted.insert(OffsetRange::new(next, end));
             self.cursor = end;
         }
-        let accepted: Vec<OffsetRange> = accepted.iter().collect();
-        let is_accepted = |offset: Offset| {
-            accepted
-                .get(accepted.partition_point(|range| range.end <= offset))
-                .is_some_and(|range| range.start <= offset)
+        // With tenants, most of these messages were done ahead of their turn.
+        let open: Vec<OffsetRange> = accepted.iter().flat_map(|range| queue.unfinished(range)).collect();
+        let is_open = |offset: Offset| {
+            open.get(open.partition_point(|range| range.end <= offset)).is_some_and(|range| range.start <= offset)
         };
-        for message in scan.messages.iter().filter(|message| is_accepted(message.offset)) {
+        for message in scan.messages.iter().filter(|message| is_open(message.offset)) {
             self.add_scanned(step.view, message, scan.record_bytes);
         }
-        for unreadable in scan.unreadable.iter().filter(|unreadable| is_accepted(unreadable.offset)) {
+        for unreadable in scan.unreadable.iter().filter(|unreadable| is_open(unreadable.offset)) {
             self.reject_unreadable(&mut step, unreadable);
         }
         if is_next {
@@ -121,7 +120,7 @@ impl LeaseTable {
                 break;
             }
         }
-        let absent = absent(queue, scan, &accepted);
+        let absent = absent(scan, &open);
         if !absent.is_empty() {
             self.absent.extend(absent.iter().copied());
             step.record(Change::Dropped { cause: DropCause::Absent, ranges: absent });
@@ -225,14 +224,14 @@ impl LeaseTable {
     }
 }
 
-/// Returns the parts of some ranges that are not done, and in which a scan found no message.
-fn absent(queue: &Queue, scan: &Scan, ranges: &[OffsetRange]) -> Vec<OffsetRange> {
+/// Returns the parts of some ranges in which a scan found no message.
+fn absent(scan: &Scan, ranges: &[OffsetRange]) -> Vec<OffsetRange> {
     let mut present: Vec<Offset> = scan.messages.iter().map(|message| message.offset).collect();
     present.extend(scan.unreadable.iter().map(|unreadable| unreadable.offset));
     // Sorts the offsets instead of relying on the caller's order: an offset that looks absent is dropped for good.
     present.sort_unstable();
     let present: RangeSet = from_sorted(present).into_iter().collect();
-    ranges.iter().flat_map(|range| present.missing(*range)).flat_map(|range| queue.unfinished(range)).collect()
+    ranges.iter().flat_map(|range| present.missing(*range)).collect()
 }
 
 /// The settings on which the result of a scan depends.

@@ -46,6 +46,7 @@ impl LeaseTable {
             let error = TooLarge { found: outcomes.len(), max: limits::REQUEST_OUTCOMES_MAX };
             return step.answer_now(ticket, Answer::Settle(Err(error)));
         }
+        self.preload_tenants(outcomes.iter().map(|(token, _)| token.offset));
         let one = |(token, outcome)| self.settle_one(step, worker, token, outcome);
         let results: Vec<_> = outcomes.into_iter().map(one).collect();
         // The leader alone promises a release or an extension, and a refusal is final whatever happens to the records

@@ -17,10 +17,12 @@ mod starts;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hint::black_box;
 
 use highwater_types::Offset;
 
 use super::bucket::Bucket;
+use super::chunked::ChunkedVec;
 use super::ready::{Head, ReadyMessages};
 use super::slots::{Slot, TenantIndex};
 use super::step::View;
@@ -29,13 +31,17 @@ use crate::queue::memory::{RUN_BYTES, TENANT_BYTES};
 use crate::queue::usage::Starts;
 use crate::queue::{Moment, Priority, Tenant};
 use limits::Rules;
-use runs::Runs;
+use runs::{RunStore, Runs};
 use starts::Held;
 
 /// The index of [`Tenant::NONE`], which is never forgotten.
 const UNNAMED: TenantIndex = 0;
 /// The most tenants whose messages are counted in order to wake workers. The next step wakes further ones.
 const COUNTED_MAX: usize = 256;
+/// The number of tenants whose states are sure to stay in the CPU's cache while they are worked on.
+pub(super) const CACHED_TENANTS: usize = 256;
+/// The runs are compacted when there is unused room for so many times their number.
+const RUNS_UNUSED_FACTOR: usize = 7;
 
 /// The place of a tenant in the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +82,7 @@ struct State {
 
 #[derive(Debug)]
 pub(super) struct Tenants {
-    states: Vec<State>,
+    states: ChunkedVec<State>,
     free: Vec<TenantIndex>,
     /// All but [`UNNAMED`].
     named: HashMap<Tenant, TenantIndex>,
@@ -100,7 +106,7 @@ pub(super) struct Tenants {
     round_of_pass: Option<u64>,
     /// The number of tenants that have run out of deliverable messages.
     run_out: usize,
-    runs: usize,
+    runs: RunStore,
     rules: Rules,
     held: Held,
     /// The latest time at which the bucket of an unknown tenant may have been empty.
@@ -113,8 +119,10 @@ pub(super) struct Tenants {
 
 impl Tenants {
     pub(super) fn new(view: View<'_>) -> Self {
+        let mut states = ChunkedVec::default();
+        states.push(State { round: 1, ..State::default() });
         Self {
-            states: vec![State { round: 1, ..State::default() }],
+            states,
             free: Vec::new(),
             named: HashMap::new(),
             recent: UNNAMED,
@@ -127,7 +135,7 @@ impl Tenants {
             round: 0,
             round_of_pass: None,
             run_out: 0,
-            runs: 0,
+            runs: RunStore::default(),
             rules: Rules::of(view.queue),
             held: Held::default(),
             emptied_at: None,
@@ -142,6 +150,10 @@ impl Tenants {
         self.now = view.now();
         self.look_ahead = view.look_ahead();
         self.entries_max = view.entries_max();
+        // Compacting visits every tenant, so it has to free at least as many runs.
+        if self.runs.unused() > RUNS_UNUSED_FACTOR * self.runs.len() + self.states.len() {
+            self.runs.compact(self.states.iter_mut().map(|state| &mut state.runs));
+        }
         if self.held.end().is_some_and(|end| end <= self.now) {
             self.set_starts(&Starts::new());
         }
@@ -165,7 +177,7 @@ impl Tenants {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.named.len() * TENANT_BYTES + self.runs * RUN_BYTES
+        self.named.len() * TENANT_BYTES + self.runs.len() * RUN_BYTES
     }
 
     pub(super) const fn ready(&self) -> &ReadyMessages {
@@ -189,7 +201,7 @@ impl Tenants {
     pub(super) fn remove_slot(&mut self, index: TenantIndex) {
         let Some(state) = self.states.get_mut(index as usize) else { return };
         state.slots -= 1;
-        if state.slots == 0 {
+        if state.is_unused() {
             self.review(index);
         }
     }
@@ -278,6 +290,14 @@ impl Tenants {
         self.named.is_empty() && !self.rules.limits_all() && self.held.is_empty()
     }
 
+    /// Loads the states of tenants into the CPU's cache. In a short loop the CPU waits for many of them at the same time.
+    pub(super) fn preload(&self, indexes: &[TenantIndex]) {
+        for state in indexes.iter().filter_map(|index| self.state(*index)) {
+            // A state spans several cache lines.
+            black_box((state.bucket, state.place, state.wants_from, state.runs.first(), state.id, state.is_short));
+        }
+    }
+
     fn state(&self, index: TenantIndex) -> Option<&State> {
         self.states.get(index as usize)
     }
@@ -326,7 +346,7 @@ impl Tenants {
 
     fn reindex(&mut self, index: TenantIndex) {
         let Some(state) = self.state(index) else { return };
-        let is_unused = index != UNNAMED && state.slots == 0 && state.runs.first().is_none();
+        let is_unused = index != UNNAMED && state.is_unused();
         let timer = if is_unused { self.end_of_memory(state) } else { self.next_token_at(state) };
         let is_in_line = state.ready > 0 && self.room_of(state) > 0;
         let next = if is_in_line { state.next.or_else(|| self.ready.next(index, state.left)) } else { None };
@@ -368,12 +388,15 @@ impl Tenants {
             self.coming.clear();
             self.ready.truncate(1);
             self.states.truncate(1);
-            self.states.shrink_to(COUNTED_MAX);
         }
     }
 }
 
 impl State {
+    const fn is_unused(&self) -> bool {
+        self.slots == 0 && self.runs.first().is_none()
+    }
+
     const fn count_departure(&mut self) {
         self.ready -= 1;
         self.left += 1;

@@ -10,6 +10,7 @@ use highwater_types::Offset;
 
 use super::Head;
 use crate::queue::ids::Priority;
+use crate::queue::lease_table::chunked::ChunkedVec;
 use crate::queue::lease_table::pages::OffsetSet;
 use crate::queue::lease_table::slots::TenantIndex;
 
@@ -19,7 +20,7 @@ const OWN_PLACES: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct ByOffset {
     /// By the index of the tenant.
-    own: Vec<Own>,
+    own: ChunkedVec<Own>,
     shared: OffsetSet<(TenantIndex, Reverse<Priority>)>,
 }
 
@@ -46,8 +47,8 @@ impl Own {
 impl ByOffset {
     /// Inserts a message that is not in the set.
     pub(super) fn insert(&mut self, tenant: TenantIndex, priority: Priority, offset: Offset) {
-        if self.own.len() <= tenant as usize {
-            self.own.resize(tenant as usize + 1, Own::default());
+        while self.own.len() <= tenant as usize {
+            self.own.push(Own::default());
         }
         let Some(own) = self.own.get_mut(tenant as usize) else { return };
         if let Some(free) = own.places().find(|(priority, _)| priority.is_none()) {
@@ -84,10 +85,13 @@ impl ByOffset {
         (found == tenant).then_some((priority, offset))
     }
 
+    pub(super) fn preload(&self, tenant: TenantIndex) {
+        std::hint::black_box(self.own.get(tenant as usize).copied());
+    }
+
     /// Frees the places of all tenants but the first `count`. They have no messages.
     pub(super) fn truncate(&mut self, count: usize) {
         self.own.truncate(count);
-        self.own.shrink_to_fit();
     }
 }
 

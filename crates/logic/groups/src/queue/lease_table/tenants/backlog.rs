@@ -8,8 +8,8 @@ use std::collections::HashMap;
 
 use highwater_types::{Offset, OffsetRange};
 
-use super::runs::Runs;
-use super::{State, Tenants, UNNAMED};
+use super::runs::{RunStore, Runs};
+use super::{CACHED_TENANTS, State, Tenants, UNNAMED};
 use crate::queue::lease_table::slots::TenantIndex;
 use crate::queue::tenant_runs::Run;
 use crate::queue::{Tenant, limits};
@@ -23,28 +23,32 @@ const SHARE_MIN: usize = 4;
 impl Tenants {
     /// Notes that ranges behind all that are known may hold messages of their tenants.
     pub(in crate::queue::lease_table) fn add_runs(&mut self, runs: &[(Tenant, Run)]) {
-        // In two short loops the CPU fetches the memory of several tenants at the same time.
-        let indexes: Vec<TenantIndex> = runs.iter().map(|(id, _)| self.find_or_add(*id)).collect();
-        for (index, (_, run)) in indexes.into_iter().zip(runs) {
-            let Some(state) = self.states.get_mut(index as usize) else { continue };
-            let before = state.runs.len();
-            state.runs.add(*run);
-            self.runs = self.runs + state.runs.len() - before;
-            // Its first run is new, or has grown.
-            if state.runs.len() == 1 {
-                self.review(index);
+        for runs in runs.chunks(CACHED_TENANTS) {
+            let indexes: Vec<TenantIndex> = runs.iter().map(|(id, _)| self.find_or_add(*id)).collect();
+            self.preload(&indexes);
+            for (index, (_, run)) in indexes.into_iter().zip(runs) {
+                self.add_run(index, *run);
             }
+        }
+    }
+
+    fn add_run(&mut self, index: TenantIndex, run: Run) {
+        let Some(state) = self.states.get_mut(index as usize) else { return };
+        let first = state.runs.first();
+        self.runs.add(&mut state.runs, run);
+        if state.runs.first() != first {
+            self.review(index);
         }
     }
 
     /// Forgets all runs, except for a range in which no message has a tenant.
     pub(in crate::queue::lease_table) fn reset_runs(&mut self, without_tenants: OffsetRange) {
-        for state in &mut self.states {
+        for state in self.states.iter_mut() {
             state.runs = Runs::default();
             state.is_coming = false;
         }
         self.coming.clear();
-        self.runs = 0;
+        self.runs = RunStore::default();
         if !without_tenants.is_empty() {
             self.add_runs(&[(Tenant::NONE, Run::Range(without_tenants))]);
         }
@@ -53,7 +57,7 @@ impl Tenants {
 
     /// Returns whether the runs and their tenants take as much memory as the window allows.
     pub(in crate::queue::lease_table) fn is_index_full(&self) -> bool {
-        self.count() > self.entries_max / 4 || self.count() > 0 && self.runs > self.entries_max * 4
+        self.count() > self.entries_max / 4 || self.count() > 0 && self.runs.len() > self.entries_max * 4
     }
 
     /// Returns whether one of several tenants is short of deliverable messages, and has more in the backlog.
@@ -102,9 +106,7 @@ impl Tenants {
     /// Notes that all messages of a tenant before an offset are scanned.
     pub(in crate::queue::lease_table) fn scanned_to(&mut self, index: TenantIndex, end: Offset) {
         let Some(state) = self.states.get_mut(index as usize) else { return };
-        let before = state.runs.len();
-        state.runs.remove_before(end);
-        self.runs -= before - state.runs.len();
+        self.runs.remove_before(&mut state.runs, end);
         self.reindex(index);
     }
 

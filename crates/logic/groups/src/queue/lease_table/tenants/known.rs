@@ -4,6 +4,7 @@
 //! log, which misses the CPU's cache less often.
 
 use std::cmp::Reverse;
+use std::hint::black_box;
 
 use highwater_types::Offset;
 
@@ -28,6 +29,7 @@ impl Tenants {
         let Some(mut first) = self.coming.first_entry() else { return Vec::new() };
         let left = first.get().len().saturating_sub(count_max);
         let indexes = if left == 0 { first.remove() } else { first.get_mut().split_off(left) };
+        self.preload_turns(&indexes);
         let mut known = Vec::with_capacity(indexes.len());
         for index in indexes {
             let Some(state) = self.states.get_mut(index as usize) else { continue };
@@ -41,6 +43,15 @@ impl Tenants {
         }
         known.sort_unstable_by_key(|(_, message)| message.offset);
         known
+    }
+
+    /// Preloads all that it takes to make the known messages of tenants deliverable.
+    fn preload_turns(&self, indexes: &[TenantIndex]) {
+        self.preload(indexes);
+        for index in indexes {
+            self.ready.preload(*index);
+            black_box(self.state(*index).and_then(|state| self.runs.second(&state.runs)));
+        }
     }
 
     /// Notes that a tenant is looked up next.

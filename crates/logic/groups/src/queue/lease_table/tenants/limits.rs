@@ -63,7 +63,7 @@ impl Tenants {
     pub(in crate::queue::lease_table) fn apply_limits(&mut self, view: View<'_>) {
         self.advance(view);
         self.rules = Rules::of(view.queue);
-        for state in &mut self.states {
+        for state in self.states.iter_mut() {
             state.bucket.change_pace(self.rules.for_tenant(state.id).pace, self.now);
         }
         self.reindex_all();
@@ -72,7 +72,7 @@ impl Tenants {
     /// Notes that the buckets of all tenants may have been empty at a time.
     pub(in crate::queue::lease_table) fn empty_buckets(&mut self, at: Moment) {
         self.emptied_at = Some(at);
-        for state in &mut self.states {
+        for state in self.states.iter_mut() {
             if let Some(pace) = self.rules.for_tenant(state.id).pace {
                 state.bucket = Bucket::emptied(at, pace);
             }
