@@ -10,6 +10,9 @@ use memchr::memmem::Finder;
 use super::headers::{ScannedGroup, is_view_for, priority_of, tenant_of};
 use crate::partition::Decompressed;
 
+/// Larger records are decoded, which skips their values.
+const SEARCHED_RECORD_BYTES_MAX: usize = 512;
+
 /// What indexing has found in a part of the log.
 #[derive(Default)]
 pub(crate) struct Indexed {
@@ -44,9 +47,10 @@ pub(super) fn index(batches: Vec<Bytes>, mut range: OffsetRange, name: &ScannedG
             range.end = head.base_offset;
             break;
         }
-        // Most batches have none of these headers, and searching their bytes is much cheaper than decoding them.
+        // Most batches have none of these headers, and searching small records is much cheaper than decoding them.
         let can_search = head.compression == Compression::None && name.tenant_header.is_default();
-        if can_search && header_names.iter().all(|name| name.find(&bytes).is_none()) {
+        let has_small_records = bytes.len() / (head.record_count.max(1) as usize) <= SEARCHED_RECORD_BYTES_MAX;
+        if can_search && has_small_records && header_names.iter().all(|name| name.find(&bytes).is_none()) {
             let offsets = OffsetRange::new(head.base_offset, head.next_offset());
             found.index.add(Priority::DEFAULT, offsets.intersection(range));
             found.tenants.add(Tenant::NONE, offsets.intersection(range));

@@ -51,30 +51,25 @@ impl Iterator for BlockRanges<'_> {
 
     #[inline(always)]
     fn next(&mut self) -> Option<OffsetRange> {
-        let (gap, length) = match *self.rest {
-            [] => return None,
-            // Where there are many ranges, most numbers have one byte.
-            [gap @ ..0x80, length @ ..0x80, ref rest @ ..] => {
-                self.rest = rest;
-                (gap.into(), length.into())
-            }
-            _ => self.take_long()?,
-        };
-        let start = self.end.saturating_add(gap);
-        self.end = start.saturating_add(length);
+        self.rest.first()?;
+        let start = self.end.saturating_add(self.take_length()?);
+        self.end = start.saturating_add(self.take_length()?);
         Some(OffsetRange { start, end: self.end })
     }
 }
 
 impl BlockRanges<'_> {
-    /// Takes the lengths of a gap and of the range behind it.
-    #[inline]
-    fn take_long(&mut self) -> Option<(u64, u64)> {
+    /// Takes the length of a gap or a range. Nearly all of them have one or two bytes.
+    #[inline(always)]
+    fn take_length(&mut self) -> Option<u64> {
         let mut rest = self.rest;
-        let gap = take_number(&mut rest).ok()?;
-        let length = take_number(&mut rest).ok()?;
+        let (length, rest) = match rest {
+            [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+            [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+            _ => (take_number(&mut rest).ok()?, rest),
+        };
         self.rest = rest;
-        Some((gap, length))
+        Some(length)
     }
 }
 

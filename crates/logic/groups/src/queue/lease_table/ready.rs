@@ -91,6 +91,7 @@ impl ReadyMessages {
     }
 
     /// Returns the first message of a tenant with this priority or a lower one.
+    #[inline]
     fn head_from(&self, tenant: TenantIndex, level: u8) -> Option<Head> {
         self.by_offset.first_from(tenant, Priority::of_level(level))
     }

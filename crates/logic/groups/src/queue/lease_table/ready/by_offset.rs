@@ -73,11 +73,17 @@ impl ByOffset {
     }
 
     /// Returns the first message of a tenant with this priority or a lower one.
+    #[inline]
     pub(super) fn first_from(&self, tenant: TenantIndex, highest: Priority) -> Option<Head> {
         let own = self.own.get(tenant as usize)?;
-        let shared = if own.shared > 0 { self.first_shared(tenant, highest) } else { None };
-        let candidates = own.messages().filter(|(priority, _)| *priority <= highest).chain(shared);
-        candidates.min_by_key(|&(priority, offset)| (Reverse(priority), offset))
+        let mut first = if own.shared > 0 { self.first_shared(tenant, highest) } else { None };
+        for (priority, offset) in own.messages() {
+            let is_first = first.is_none_or(|first| (Reverse(priority), offset) < (Reverse(first.0), first.1));
+            if is_first && priority <= highest {
+                first = Some((priority, offset));
+            }
+        }
+        first
     }
 
     fn first_shared(&self, tenant: TenantIndex, highest: Priority) -> Option<Head> {
