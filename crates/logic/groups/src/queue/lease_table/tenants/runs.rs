@@ -154,9 +154,13 @@ impl RunStore {
     }
 
     fn iter(&self, runs: Runs) -> impl Iterator<Item = Run> {
-        let next =
-            move |index: &NodeIndex| Some(self.nodes.get(*index as usize).filter(|_| *index != runs.tail)?.next());
-        std::iter::successors(runs.first.and(Some(runs.head)), next).filter_map(|index| self.run(index))
+        let mut next = runs.first.is_some().then_some(runs.head);
+        std::iter::from_fn(move || {
+            let index = next?;
+            let node = self.nodes.get(index as usize)?;
+            next = if index == runs.tail { None } else { Some(node.next()) };
+            Some(node.run())
+        })
     }
 
     fn run(&self, index: NodeIndex) -> Option<Run> {
