@@ -22,7 +22,7 @@ pub struct Introduction {
 pub struct ControlRequest {
     #[prost(
         oneof = "control_request::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 13, 15, 16, 17, 18, 19"
     )]
     pub kind: ::core::option::Option<control_request::Kind>,
 }
@@ -61,13 +61,15 @@ pub mod control_request {
         LeaderReport(super::LeaderReport),
         #[prost(message, tag = "18")]
         LagReport(super::LagReport),
+        #[prost(message, tag = "19")]
+        DescribeUploads(super::DescribeUploads),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ControlResponse {
     #[prost(
         oneof = "control_response::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 15, 16, 17, 18, 19"
     )]
     pub kind: ::core::option::Option<control_response::Kind>,
 }
@@ -107,6 +109,8 @@ pub mod control_response {
         LeaderReportTaken(super::LeaderReportTaken),
         #[prost(message, tag = "18")]
         LagReportTaken(super::LagReportTaken),
+        #[prost(message, tag = "19")]
+        UploadsDescribed(super::UploadsDescribed),
     }
 }
 /// The error of a failed request.
@@ -839,6 +843,18 @@ pub struct Uploaded {
     /// The reason why something was not uploaded; empty if there is none.
     #[prost(string, tag = "2")]
     pub failure: ::prost::alloc::string::String,
+}
+/// Asks how far the partitions that a node leads are in the bucket. An older node answers with an error.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeUploads {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UploadsDescribed {
+    /// Log keys, 20 bytes each.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// For each key, the bucket has all records that were committed so long before the request.
+    #[prost(uint64, repeated, tag = "2")]
+    pub ages_ns: ::prost::alloc::vec::Vec<u64>,
 }
 /// Asks a replica for committed entries that are damaged at the sender. Needs feature level 12.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -55,6 +55,7 @@ mod scrub;
 mod start;
 mod supervise;
 mod topic_selection;
+mod upload_reports;
 
 #[cfg(test)]
 mod tests;

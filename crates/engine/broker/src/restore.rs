@@ -3,6 +3,7 @@
 //! | files | |
 //! |---|---|
 //! | `archive`, `copies` | stores the metadata, the groups and the ends of partitions |
+//! | `uploaded_until`, `pending` | how the positions of groups and queues wait for the records before them |
 //! | `urgency` | how a stop makes these and the records go to the bucket at once |
 //! | `plan` | finds how far each partition comes back |
 //! | `queue_groups` | gives all partitions of a topic the same queue groups |
@@ -20,9 +21,11 @@ mod cluster;
 mod copies;
 mod deleted;
 mod error;
+mod pending;
 mod plan;
 mod queue_groups;
 mod seed;
+mod uploaded_until;
 mod urgency;
 
 pub(crate) use self::archive::Archive;
@@ -31,8 +34,10 @@ pub(crate) use self::copies::is_stored_by;
 pub use self::deleted::DeletedTopics;
 pub(crate) use self::deleted::LastRecords;
 pub use self::error::RestoreError;
+pub(crate) use self::pending::Pending;
 pub use self::plan::{PartitionPlan, SKIPPED_OFFSETS, TopicPlan};
 pub(crate) use self::seed::Seeding;
+pub(crate) use self::uploaded_until::UploadedUntil;
 pub(crate) use self::urgency::Urgency;
 
 type Result<T, E = RestoreError> = std::result::Result<T, E>;

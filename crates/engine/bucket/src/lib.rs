@@ -52,7 +52,7 @@ pub type Call<T> = BoxFuture<'static, Result<T>>;
 /// The times that apply to everything in a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BucketOptions {
-    /// The longest time that records, positions and metadata wait for their upload.
+    /// The longest time that records and metadata wait for their upload, and positions for their snapshot.
     pub interval: Duration,
     /// The time for which the objects of a deleted topic are kept.
     pub grace: Duration,

@@ -78,6 +78,8 @@ pub enum Bug {
     OffsetsReused,
     /// A replica deletes segments whose upload has begun, but is not committed.
     OnlyCopyDeleted,
+    /// The positions of groups and queues go to the bucket before the records that were written before them.
+    PositionsBeforeRecords,
     /// A restored node opens its logs by the placement of the lost cluster.
     OpenedBeforeFormed,
     /// A publication that a channel repeats to a new leader is stored again.

@@ -200,6 +200,12 @@ fn a_node_alone_with_a_bucket() {
 }
 
 #[test]
+fn the_bucket_has_no_position_without_the_records_before_it() {
+    run_seeds(ONE, tiered::results::positions_follow_results, 1);
+    run_seeds(THREE, tiered::results::positions_follow_results, 2);
+}
+
+#[test]
 fn no_fault_of_the_bucket_stops_producers_and_health_names_each() {
     run_seeds(THREE, tiered::each_fault, 1);
 }

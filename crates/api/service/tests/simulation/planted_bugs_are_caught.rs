@@ -81,6 +81,13 @@ fn the_only_copy_is_deleted_before_the_bucket_has_it() {
 }
 
 #[test]
+fn positions_that_reach_the_bucket_before_the_records() {
+    let run = |seed, plan| run_life(seed, plan, tiered::results::positions_follow_results);
+    let invariants = ["old_jobs_survive_a_restore", "offsets_wait_for_results"];
+    caught_in(run, Bug::Broker(InBroker::PositionsBeforeRecords), ONE, &invariants);
+}
+
+#[test]
 fn logs_that_are_opened_before_a_restored_cluster_is_formed() {
     let run = |seed, plan| run_life(seed, plan, restore::first_start_is_interrupted);
     let invariants = ["nodes_start", "nodes_go_on", "nothing_panics", "restores_are_whole", "it_heals"];

@@ -2,6 +2,7 @@
 
 mod check;
 pub mod full_disk;
+pub mod results;
 mod run;
 pub mod snapshot;
 

@@ -144,8 +144,8 @@ options! {
         /// Confirms that a lifecycle rule removes the noncurrent versions from a bucket with versioning. Without it,
         /// `highwater cluster health` warns that deletions free no space.
         versions_expire: bool = "false";
-        /// The longest time that records, the positions of groups and queues, and changes of the metadata wait before
-        /// their upload begins, from 100ms to 1d. A restore lacks what was still waiting.
+        /// The longest time that records and changes of the metadata wait before their upload begins, from 100ms to 1d.
+        /// The positions of groups and queues wait about twice as long. A restore lacks what was still waiting.
         interval: Period = "\"5m\"";
         /// The longest time by which a stop is delayed to upload what still waits, up to 10m. 0s: it uploads nothing.
         stop_timeout: Period = "\"10s\"";

@@ -17,7 +17,7 @@ use crate::partition::{log_key, partition_of};
 use crate::raft::{Members, PeerProgress};
 use crate::usage::Usage;
 
-pub(super) fn key(partition: TopicPartition) -> Bytes {
+pub(crate) fn key(partition: TopicPartition) -> Bytes {
     Bytes::copy_from_slice(&log_key(partition).to_bytes())
 }
 

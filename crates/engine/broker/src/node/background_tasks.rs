@@ -89,6 +89,7 @@ impl Node {
             failures.clone(),
             maintenance_pause,
             self.last_uploads.records.clone(),
+            self.last_uploads.reports.uploaded_until(),
         );
         failures.spawn_background(tasks, "tiered storage", offload);
 

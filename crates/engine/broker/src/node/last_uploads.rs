@@ -19,8 +19,9 @@ use highwater_types::{NodeId, Offset, Term, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::NodeOptions;
-use super::contact::connected_others;
+use super::contact::{NodeContact, connected_others};
 use super::freshness::Freshness;
+use super::upload_reports::UploadReports;
 use crate::clock::Clock;
 use crate::majority::is_majority;
 use crate::partition::PartitionHandle;
@@ -40,6 +41,7 @@ pub(super) struct LastUploads {
     pub(super) records: Urgency,
     /// Asks for the metadata, the groups and the ends of partitions.
     pub(super) state: Urgency,
+    pub(super) reports: UploadReports,
     router: Router,
     peers: Peers,
     /// The replica of the metadata group.
@@ -53,20 +55,22 @@ pub(super) struct LastUploads {
 
 impl LastUploads {
     pub(super) fn new(
-        router: Router,
-        peers: Peers,
-        metadata: Replica,
-        freshness: Freshness,
+        router: &Router,
+        peers: &Peers,
+        metadata: &Replica,
+        freshness: &Freshness,
+        contact: &NodeContact,
         options: &NodeOptions,
     ) -> Self {
         let limit = options.tier.as_ref().map_or(Duration::ZERO, |tier| tier.bucket().options().stop_timeout);
         Self {
             records: Urgency::default(),
             state: Urgency::default(),
-            router,
-            peers,
-            metadata,
-            freshness,
+            reports: UploadReports::new(router.clone(), peers.clone(), contact.clone(), options.clock.clone()),
+            router: router.clone(),
+            peers: peers.clone(),
+            metadata: metadata.clone(),
+            freshness: freshness.clone(),
             stopped: Arc::default(),
             time_left: Arc::new(Mutex::new(limit)),
             clock: options.clock.clone(),
@@ -136,12 +140,11 @@ impl LastUploads {
         partitions.into_iter().map(|(id, handle)| (id, handle.end_for_upload())).collect()
     }
 
-    /// Asks each node once, and fails if records below `ends` still wait afterwards.
+    /// Fails if records below `ends` still wait afterwards.
     async fn attempt(&self, ends: &[(TopicPartition, Offset)]) -> Result<(), String> {
-        let others = connected_others(&self.router, &self.peers).into_iter().map(|node| there(&self.peers, node));
-        let (own, others) = tokio::join!(self.here(), join_all(others));
-        own?;
-        others.into_iter().collect::<Result<(), String>>()?;
+        self.ask_each_node().await?;
+        // The positions that the nodes have read for the first request may be stored now that the records are.
+        self.ask_each_node().await?;
         for (id, end) in ends {
             let Some(handle) = self.router.open_partition(*id) else { continue };
             if handle.remote_part().offsets.end < *end {
@@ -151,9 +154,17 @@ impl LastUploads {
         Ok(())
     }
 
+    async fn ask_each_node(&self) -> Result<(), String> {
+        let others = connected_others(&self.router, &self.peers).into_iter().map(|node| there(&self.peers, node));
+        let (own, others) = tokio::join!(self.here(), join_all(others));
+        own?;
+        others.into_iter().collect()
+    }
+
     /// Uploads what this node leads. That counts only if no leader has changed, because nobody uploads between two leaders.
     async fn here(&self) -> Result<(), String> {
         let before = self.terms();
+        self.reports.refresh().await;
         let (records, state) = tokio::join!(self.records.ask(), self.state.ask());
         records?;
         state?;

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use highwater_metadata::TopicSettings;
 use highwater_tier::Tier;
 use highwater_types::{TopicId, TopicPartition};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::contact::NodeContact;
@@ -19,7 +19,7 @@ use super::supervise::Failures;
 use super::topic_selection::TopicSelection;
 use crate::pace::{Pace, VISITS_PER_CHECK};
 use crate::partition::{Offload, OffloadError, Progress, UPLOADS_BYTES_MAX};
-use crate::restore::Urgency;
+use crate::restore::{UploadedUntil, Urgency};
 use crate::router::Router;
 
 /// The most partitions that work at a time.
@@ -75,6 +75,7 @@ pub(super) async fn run(
     failures: Failures,
     pause: Duration,
     urgency: Urgency,
+    uploaded_until: watch::Receiver<UploadedUntil>,
 ) {
     if tier.is_none() {
         let mut tiered = TopicSelection::default();
@@ -88,7 +89,9 @@ pub(super) async fn run(
     let (mut rounds, mut expiries) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut topics, mut pace) = (TopicSelection::default(), Pace::default());
     let work = async |id, mut turn: Turn, scope| {
-        let result = router.scope_of(id).run(round(&router, &contact, id, &memory, &mut turn.progress, scope)).await;
+        let uploaded_until = *uploaded_until.borrow();
+        let round = round(&router, &contact, id, &memory, uploaded_until, &mut turn.progress, scope);
+        let result = router.scope_of(id).run(round).await;
         (id, turn, result.unwrap_or(Ok(false)))
     };
     loop {
@@ -145,13 +148,15 @@ async fn round(
     contact: &NodeContact,
     id: TopicPartition,
     memory: &Semaphore,
+    uploaded_until: UploadedUntil,
     progress: &mut Progress,
     scope: Scope,
 ) -> Result<bool, OffloadError> {
     let may_delete = contact.has_current_metadata();
     let image = router.image();
     let Some((topic, handle)) = image.topic_by_id(id.topic).zip(router.open_partition(id)) else { return Ok(false) };
-    let given = Offload { settings: &topic.settings, metadata: image.revision(), may_delete, memory, progress };
+    let given =
+        Offload { settings: &topic.settings, metadata: image.revision(), may_delete, uploaded_until, memory, progress };
     match scope {
         Scope::Everything => handle.offload(given).await,
         Scope::Retention => handle.apply_tiered_retention(given).await,

@@ -127,6 +127,10 @@ impl PeerRequestHandler {
                     from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster ask for uploads"))?;
                 Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer(from).await))
             }
+            Some(Ask::DescribeUploads(_)) => {
+                from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster ask about uploads"))?;
+                Ok(Answer::UploadsDescribed(self.running(STARTING)?.last_uploads.reports.answer()))
+            }
             Some(Ask::RecordDeliveries(_)) => {
                 let from =
                     from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster announce a stop"))?;

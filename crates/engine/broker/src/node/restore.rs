@@ -23,7 +23,10 @@ impl Node {
             clock: clock.clone(),
             pause,
             urgency: self.last_uploads.state.clone(),
+            uploaded_until: self.last_uploads.reports.uploaded_until(),
         };
+        let reports = self.last_uploads.reports.clone().run(bucket.options().interval, bucket.options().pause(pause));
+        self.failures.spawn_background(&self.tasks, "upload reports", reports);
         let upkeep = self.failures.upkeep.clone();
         let task = archive.run(move |work, error| {
             bucket.note_failure(work, error.as_ref().map(|error| format!("{work} fails: {error}")));

@@ -138,8 +138,8 @@ impl Node {
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
-        let last_uploads =
-            LastUploads::new(router.clone(), peers.clone(), metadata.replica.clone(), freshness.clone(), options);
+        let contact = NodeContact::new(peers.clone(), options);
+        let last_uploads = LastUploads::new(&router, &peers, &metadata.replica, &freshness, &contact, options);
         base.requests.set_running(Running {
             last_uploads: last_uploads.clone(),
             router: router.clone(),
@@ -150,7 +150,6 @@ impl Node {
             cluster_description: cluster_description.clone(),
         });
         let (readers, queries) = TopicReaders::new(metadata.image.clone());
-        let contact = NodeContact::new(peers.clone(), options);
         let partitions = Partitions::new(PartitionsSpec {
             contact: contact.clone(),
             node: identity.node,

@@ -19,6 +19,7 @@ use super::counts::SharedRecount;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
 use super::gaps::SharedGaps;
+use super::offload::SharedListed;
 use super::open_since::OpenSince;
 use super::own_entries::OwnEntries;
 use super::producers::ProducerSummary;
@@ -55,6 +56,7 @@ pub struct PartitionParts {
     pub(super) gaps: SharedGaps,
     pub(super) compaction: SharedProgress,
     pub(super) carry: SharedCarry,
+    pub(super) listed: SharedListed,
     pub(super) recount: SharedRecount,
     pub(super) open_since: OpenSince,
     pub(super) seals: Seals,

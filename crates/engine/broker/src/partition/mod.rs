@@ -182,7 +182,7 @@ impl Partition {
             log,
             committed: replica.committed(),
             deleted_below,
-            queues: queues.clone(),
+            queues,
             transactions,
             catalog,
             leadership: replica.leadership(),
@@ -195,11 +195,7 @@ impl Partition {
         let (writer, queue) =
             Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), seals.clone());
         let own_entries = OwnEntries::new(space.clone());
-        let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
-        let activity = Activity::new(clock.clone());
-        let queue_task =
-            QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions, activity.clone());
-        let queues = QueueHandle::new(asked, queues, replica, activity);
+        let (queues, queue_task) = Self::queue_parts(topic, &reader, space, &clock);
         let handle = PartitionHandle(Arc::new(PartitionParts {
             queue,
             reader,
@@ -212,6 +208,7 @@ impl Partition {
             gaps,
             compaction: SharedProgress::default(),
             carry: compaction::carry::SharedCarry::default(),
+            listed: offload::SharedListed::default(),
             recount: SharedRecount::default(),
             is_held_back: AtomicBool::new(false),
             has_consumers: AtomicBool::new(false),
@@ -221,6 +218,15 @@ impl Partition {
             seals,
         }));
         Ok(Self::start(handle, writer, queue_task))
+    }
+
+    fn queue_parts(topic: Arc<str>, reader: &Reader, space: Space, clock: &Clock) -> (QueueHandle, QueueTask) {
+        let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
+        let activity = Activity::new(clock.clone());
+        let image = reader.queues.clone();
+        let handle = QueueHandle::new(asked, image.clone(), reader.replica.clone(), activity.clone());
+        let task = QueueTask::new(topic, reader.clone(), space, image, clock.clone(), questions, activity);
+        (handle, task)
     }
 
     fn start(handle: PartitionHandle, writer: Writer, queue_task: QueueTask) -> Self {

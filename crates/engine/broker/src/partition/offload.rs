@@ -8,9 +8,11 @@
 
 mod copy;
 mod last;
+mod listed;
 mod manifest;
 mod object;
 mod retention;
+mod stored_queues;
 mod upload;
 
 use std::sync::Arc;
@@ -23,9 +25,12 @@ use highwater_types::{LogIndex, Offset, Term, wire};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+pub(super) use self::listed::SharedListed;
+pub(super) use self::stored_queues::StoredQueues;
 pub(crate) use self::upload::UPLOADS_BYTES_MAX;
 use super::{DeleteError, PartitionHandle, ReadError};
 use crate::planted::{self, Site};
+use crate::restore::UploadedUntil;
 
 /// With so many objects that could not be deleted, the catalog takes no further ones.
 const GARBAGE_MAX: usize = 1_024;
@@ -52,7 +57,9 @@ pub(crate) struct Progress {
     pub(crate) pause: Duration,
     /// The time at which all records were last known to be uploaded. Without one, they may have waited for an earlier leader.
     uploaded_at: Option<Instant>,
+    has_upload_failed: bool,
     manifest: Option<manifest::Written>,
+    queues: StoredQueues,
     /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
     swept_at: Option<Instant>,
     unlisted: Vec<Name>,
@@ -67,6 +74,7 @@ pub(crate) struct Offload<'a> {
     pub(crate) metadata: Option<LogIndex>,
     /// False if the settings may be out of date.
     pub(crate) may_delete: bool,
+    pub(crate) uploaded_until: UploadedUntil,
     /// The bytes of all uploads of the node.
     pub(crate) memory: &'a Semaphore,
     pub(crate) progress: &'a mut Progress,
@@ -98,6 +106,9 @@ impl PartitionHandle {
     pub(crate) async fn offload(&self, given: Offload<'_>) -> Result<bool> {
         planted::pass(Site::Offload, self.replica().group());
         self.as_leader(given, |mut round| async move {
+            // Notes the high watermark, so that an upload in this round counts up to the present time.
+            self.listed_until();
+            round.advance_stored_queues().await?;
             let tiered = round.keep_tiered().await;
             Ok(round.keep_copy().await? | tiered?)
         })
@@ -141,6 +152,7 @@ impl Round<'_> {
         // A failure of one step must not keep the others from freeing space.
         let expired = self.expire().await;
         let uploaded = self.upload().await;
+        self.given.progress.has_upload_failed = uploaded.is_err();
         let cleaned = self.store_manifest_and_clean().await;
         Ok(uploaded? | expired? | cleaned?)
     }

@@ -74,7 +74,9 @@ pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset
     let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
     let end = records(manifest).end;
     deleted_below.advance(manifest.log_start);
-    *queues.lock() = without(&self::queues(manifest)?, OffsetRange::new(end, continues_at));
+    // The queues are older than the first offset, which a limit or a client may have moved since.
+    let readable = without(&self::queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
+    *queues.lock() = without(&readable, OffsetRange::new(end, continues_at));
     let index = queues.lock().revision().map_or(0, LogIndex::get);
     let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
     *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..catalog.clone() });

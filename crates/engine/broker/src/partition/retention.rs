@@ -15,6 +15,7 @@ use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::{Boundary, LogError, ReserveError, RetentionPolicy};
 use highwater_types::{FeatureLevel, Offset};
 
+use super::offload::StoredQueues;
 use super::{Partition, PartitionHandle};
 use crate::planted::{Bug, is_planted};
 use crate::raft::ReplicaError;
@@ -88,10 +89,8 @@ impl Partition {
         let log = &self.handle.reader.log;
         let now = self.clock.trusted();
         let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
-        self.trim(
-            self.handle.end_of_retention(policy, queues, is_stream, end_by, |boundary| boundary.next_offset).await,
-        )
-        .await
+        let end = self.handle.end_of_retention(policy, queues, is_stream, None, end_by, |end| end.next_offset).await;
+        self.trim(end).await
     }
 
     async fn trim(&self, boundary: Option<Boundary>) -> Result<(), ReplicaError> {
@@ -116,12 +115,13 @@ fn lost_below(ends: &[(Cause, Option<Offset>)], config: &QueueConfig) -> Option<
 
 impl PartitionHandle {
     /// Prepares the queues, and returns up to where records may be removed. `end_by` returns the last end of a segment or an
-    /// object, up to an offset, before which a policy keeps nothing.
+    /// object, up to an offset, before which a policy keeps nothing. The `stored` queues hold records as the present ones do.
     pub(super) async fn end_of_retention<End>(
         &self,
         policy: RetentionPolicy,
         queues: &QueueRetention,
         is_stream: bool,
+        stored: Option<&StoredQueues>,
         end_by: impl Fn(&RetentionPolicy, Offset) -> Option<End>,
         offset_of: fn(&End) -> Offset,
     ) -> Option<End> {
@@ -137,20 +137,27 @@ impl PartitionHandle {
         }
         // Uploaded records leave a full disk without being deleted.
         let frees_disk = self.reader.catalog().end().is_none_or(|end| offset_by(&policy, committed) > Some(end));
+        let held_for_restore =
+            |cause| stored.map_or(Offset::MAX, |stored| self.queues.with_image(|image| stored.held_from(image, cause)));
         let mut end = None;
         for (cause, limit) in self.limits_of(policy) {
-            let may_go = |below| offset_by(&limit, below).filter(|end| !self.waits_for_copies(*end, frees_disk));
+            let may_go = |below: Offset| {
+                let end = offset_by(&limit, below.min(held_for_restore(cause)));
+                end.filter(|end| !self.waits_for_copies(*end, frees_disk))
+            };
             end = end.max(self.end_for(cause, frees_disk, may_go).await);
         }
         let frees_finished = self.queues.done_below(queues).is_some();
         if is_stream {
-            if !follows && let Err(error) = Box::pin(self.erase_for_retention(end, queues)).await {
+            let held_from = held_for_restore(Cause::Freeing);
+            if !follows && let Err(error) = Box::pin(self.erase_for_retention(end, queues, held_from)).await {
                 self.log_retry(&error, "could not yet erase the entries that retention removes; retrying");
             }
             return last_end(&KEEP_NOTHING, self.reader.deleted_below.get());
         }
         if frees_finished {
-            end = end.max(self.end_for(Cause::Freeing, frees_disk, |below| offset_by(&KEEP_NOTHING, below)).await);
+            let may_go = |below: Offset| offset_by(&KEEP_NOTHING, below.min(held_for_restore(Cause::Freeing)));
+            end = end.max(self.end_for(Cause::Freeing, frees_disk, may_go).await);
         }
         last_end(&KEEP_NOTHING, end.unwrap_or_default().max(self.reader.deleted_below.get()))
     }

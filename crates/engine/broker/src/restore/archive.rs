@@ -11,14 +11,15 @@ use bytes::Bytes;
 use highwater_bucket::Bucket;
 use highwater_metadata::{MetadataImage, Topic};
 use highwater_tier::{COPIES, TierError, copy_prefix};
-use highwater_types::{LogIndex, NodeUuid, wire};
+use highwater_types::{LogIndex, NodeUuid, Term, TopicPartition, wire};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::copies::{self, StateCopy};
-use super::{DeletedTopics, RestoreError, Result, Urgency};
+use super::{DeletedTopics, Pending, RestoreError, Result, UploadedUntil, Urgency};
 use crate::clock::Clock;
-use crate::raft::{Leadership, Replica};
+use crate::coordinator::CoordinatorHandle;
+use crate::raft::Replica;
 use crate::router::{Held, Router};
 use crate::runtime::blocking;
 
@@ -33,6 +34,7 @@ pub(crate) struct Archive {
     pub(crate) clock: Clock,
     pub(crate) pause: Duration,
     pub(crate) urgency: Urgency,
+    pub(crate) uploaded_until: watch::Receiver<UploadedUntil>,
 }
 
 /// What this node has stored.
@@ -40,10 +42,27 @@ pub(crate) struct Archive {
 struct Stored {
     /// The time until the next round. What cannot wait so long is stored in this one.
     pause: Duration,
-    /// The revision and the time of the last copy in each directory.
-    copies: BTreeMap<String, (u64, Instant)>,
+    /// The last copy of the metadata.
+    metadata: Option<Version>,
+    groups: BTreeMap<TopicPartition, GroupCopies>,
     outlines: Bytes,
     outlined_at: Option<Instant>,
+}
+
+/// The revision of a state, and the time by which it was read.
+#[derive(Clone, Copy)]
+struct Version {
+    revision: LogIndex,
+    read_by: Instant,
+}
+
+/// The copies of a coordinator's groups that its leader of one term has not stored yet.
+struct GroupCopies {
+    term: Term,
+    last: Option<Version>,
+    /// Those that wait for the records before them.
+    pending: Pending<(Version, StateCopy)>,
+    ready: Option<StateCopy>,
 }
 
 impl Archive {
@@ -119,51 +138,70 @@ impl Archive {
             return Ok(());
         }
         if !has_same_folders(&last.borrow(), &image) {
-            stored.copies.remove(copies::METADATA);
+            stored.metadata = None;
         }
+        let Some(version) = self.version_if_due(stored, stored.metadata, image.revision()) else { return Ok(()) };
         let copied = Arc::clone(&image);
-        if self
-            .store_if_due(stored, copies::METADATA.to_owned(), led, image.revision(), move || copied.to_bytes())
-            .await?
-        {
-            last.send_replace(image);
-        }
+        let copy = self.copy(led.term, move || copied.to_bytes()).await?;
+        copy.store(&self.bucket, copies::METADATA).await?;
+        stored.metadata = Some(version);
+        last.send_replace(image);
         Ok(())
     }
 
     async fn store_groups(&self, stored: &mut Stored) -> Result<()> {
-        for (id, coordinator) in self.router.open_coordinators() {
-            let led = *coordinator.leadership().borrow();
-            if led.serves_writes {
-                let groups = coordinator.image();
-                let storing =
-                    self.store_if_due(stored, copies::of_coordinator(id), led, groups.revision(), move || {
-                        groups.to_bytes()
-                    });
-                coordinator.replica().scope().run(storing).await.transpose()?;
-            }
+        let mut led = self.router.open_coordinators();
+        led.retain(|(_, coordinator)| coordinator.leadership().borrow().serves_writes);
+        stored.groups.retain(|id, _| led.iter().any(|(led_id, _)| led_id == id));
+        let mut result = Ok(());
+        for (id, coordinator) in led {
+            let term = coordinator.leadership().borrow().term;
+            let known = stored.groups.remove(&id).filter(|known| known.term == term);
+            let mut known = known.unwrap_or(GroupCopies { term, last: None, pending: Pending::default(), ready: None });
+            let storing = self.store_groups_of(id, &coordinator, stored, &mut known);
+            let outcome = coordinator.replica().scope().run(storing).await;
+            stored.groups.insert(id, known);
+            result = result.and(outcome.unwrap_or(Ok(())));
+        }
+        result
+    }
+
+    async fn store_groups_of(
+        &self,
+        id: TopicPartition,
+        coordinator: &CoordinatorHandle,
+        stored: &Stored,
+        known: &mut GroupCopies,
+    ) -> Result<()> {
+        let groups = coordinator.image();
+        let uploaded_until = *self.uploaded_until.borrow();
+        if let Some((_, copy)) = known.pending.take_ready(|(version, _)| uploaded_until.covers(version.read_by)) {
+            known.ready = Some(copy);
+        }
+        if let Some(version) = self.version_if_due(stored, known.last, groups.revision()) {
+            known.pending.push((version, self.copy(known.term, move || groups.to_bytes()).await?));
+            known.last = Some(version);
+        }
+        if let Some(copy) = &known.ready {
+            copy.store(&self.bucket, &copies::of_coordinator(id)).await?;
+            known.ready = None;
         }
         Ok(())
     }
 
-    /// Stores a state if it has changed and must not wait for another round, and returns whether it did.
-    async fn store_if_due(
-        &self,
-        stored: &mut Stored,
-        directory: String,
-        led: Leadership,
-        revision: Option<LogIndex>,
-        encode: impl FnOnce() -> Bytes + Send + 'static,
-    ) -> Result<bool> {
-        let Some(revision) = revision.map(LogIndex::get) else { return Ok(false) };
-        if stored.copies.get(&directory).is_some_and(|(last, at)| *last == revision || self.may_wait(stored, *at)) {
-            return Ok(false);
+    /// Returns the version of a state that was just read, if it has changed and must not wait for another round.
+    fn version_if_due(&self, stored: &Stored, last: Option<Version>, revision: Option<LogIndex>) -> Option<Version> {
+        let revision = revision?;
+        if last.is_some_and(|last| last.revision == revision || self.may_wait(stored, last.read_by)) {
+            return None;
         }
-        let (at, taken) = (self.clock.instant(), self.clock.now());
+        Some(Version { revision, read_by: self.clock.instant() })
+    }
+
+    async fn copy(&self, term: Term, encode: impl FnOnce() -> Bytes + Send + 'static) -> Result<StateCopy> {
+        let taken = self.clock.now();
         let state = blocking(encode).await.map_err(|_| TierError::Stopped)?;
-        StateCopy { term: led.term.get(), taken, state }.store(&self.bucket, &directory).await?;
-        stored.copies.insert(directory, (revision, at));
-        Ok(true)
+        Ok(StateCopy { term: term.get(), taken, state })
     }
 
     /// Includes followers, so that no partition is left out while its leadership moves.

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::plan::{Source, TopicPlan};
-use super::{Result, SKIPPED_OFFSETS};
+use super::{Result, SKIPPED_OFFSETS, UploadedUntil};
 use crate::clock::Clock;
 use crate::controller::{ControllerError, ControllerHandle};
 use crate::partition::{Offload, PartitionHandle, Progress};
@@ -114,6 +114,7 @@ impl LastRecords {
             settings: &self.topic.settings,
             metadata: None,
             may_delete: false,
+            uploaded_until: UploadedUntil::default(),
             memory,
             progress: &mut Progress::default(),
         };

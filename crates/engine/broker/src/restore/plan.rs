@@ -128,7 +128,9 @@ impl Source {
     pub(super) async fn plan(&self, topic: &Arc<Topic>) -> Result<TopicPlan> {
         let reads = topic.numbered_partitions().map(|(number, _)| self.stored(topic, number).boxed());
         let mut stored = all(reads.collect()).await?;
-        let groups = QueueGroups::of(stored.iter().map(|partition| &partition.manifest))?;
+        let manifests = stored.iter().map(|partition| &partition.manifest);
+        // The outlines wait for no uploads, so they may have newer groups.
+        let groups = QueueGroups::of(manifests.chain(stored.iter().map(|partition| &partition.outline)))?;
         for partition in &mut stored {
             groups.add_missing(&mut partition.manifest)?;
         }

@@ -4,7 +4,7 @@ use highwater_bucket::object_store::limit::LimitStore;
 use highwater_bucket::object_store::memory::InMemory;
 use highwater_bucket::object_store::{GetResult, ObjectStoreExt};
 use highwater_bucket::{Bucket, BucketOptions};
-use highwater_groups::queue::{GroupId, QueueConfig, TenantChange, TenantLimits};
+use highwater_groups::queue::{Command, GroupId, Outcome, QueueConfig, TenantChange, TenantLimits, WorkerId};
 use highwater_storage::disk::sim::SimDisk;
 use highwater_tier::Tier;
 
@@ -325,6 +325,51 @@ async fn a_queue_group_that_one_partition_has_stored_comes_back_in_all() {
         assert_eq!(queue.is_open(Offset::ZERO), has_record);
     }
     node.shutdown().await.unwrap();
+}
+
+/// Moves the first message of `jobs` to `dead`, and returns whether a restore has it in each of the two.
+async fn restore_after_a_move(is_orderly: bool) -> [bool; 2] {
+    let [old, new] = [(); 2].map(|()| TempDir::new().unwrap());
+    let store = Arc::default();
+    let bucket = || tier(&store, DAY, DAY);
+    let group = GroupId::new("mail").unwrap();
+    let stop_timeout = if is_orderly { Duration::from_mins(1) } else { Duration::ZERO };
+    let options = BucketOptions { interval: DAY, grace: DAY, stop_timeout };
+    let node = start(&old, &Tier::new(Bucket::on(Arc::<InMemory>::clone(&store), options), 64 << 20)).await;
+    create(&node, with(tiered("jobs"), "segment.ms=1 local.retention.bytes=0 retention.queues=ack:mail")).await;
+    create(&node, tiered("dead")).await;
+    led(&node, "jobs", 0).await.queues().create(&group, QueueConfig::default(), false).await.unwrap();
+    send(&node, "jobs", b"old").await;
+    // After this, only the closed segments of `jobs` are uploaded before the interval ends.
+    node.last_uploads.answer(node.router().node()).await;
+
+    let queues = led(&node, "jobs", 0).await.queues().clone();
+    let worker = WorkerId::new("mover").unwrap();
+    let leases = queues.acquire(&group, worker.clone(), 1, Default::default()).await.unwrap().leases;
+    send(&node, "dead", b"old").await;
+    queues.ask(&group, Command::Settle { worker, outcomes: vec![(leases[0].token, Outcome::Ack)] }).await.unwrap();
+    drop(queues);
+    send(&node, "jobs", b"new").await;
+    until(async || {
+        let plan = restore_into(&new, bucket()).plan().await.unwrap();
+        plan.topics.iter().any(|topic| topic.partitions[0].records.end.get() == 2)
+    })
+    .await;
+    node.shutdown().await.unwrap();
+
+    restore_into(&new, bucket()).restore().await.unwrap();
+    let node = start(&new, &bucket()).await;
+    let queues = led(&node, "jobs", 0).await.queues().image();
+    led(&node, "dead", 0).await;
+    let found = [queues.queue(&group).unwrap().is_open(Offset::ZERO), offsets(&node, "dead").await == [0]];
+    node.shutdown().await.unwrap();
+    found
+}
+
+#[tokio::test]
+async fn a_message_that_has_moved_comes_back_in_its_old_queue_until_the_bucket_has_the_new_one() {
+    assert_eq!(restore_after_a_move(false).await, [true, false]);
+    assert_eq!(restore_after_a_move(true).await, [false, true]);
 }
 
 #[tokio::test]

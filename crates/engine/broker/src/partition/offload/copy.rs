@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_tier::{Catalog, Folder, Name, TierError};
-use highwater_types::{Offset, OffsetRange, Term};
+use highwater_types::{LogIndex, Offset, OffsetRange, Term};
 use tokio::time::Instant;
 
-use super::manifest::{DELETIONS_MAX, Positions};
+use super::manifest::DELETIONS_MAX;
 use super::object::{Content, OBJECT_BYTES};
 use super::{Result, Round};
 
@@ -31,8 +31,10 @@ pub(super) struct Copy {
     term: Term,
     /// The objects for the next manifest. Its revision is above that of every name so far.
     catalog: Catalog,
-    /// The positions in the last manifest of this term.
-    positions: Option<Positions>,
+    /// The first offset in the last manifest of this term.
+    log_start: Option<Offset>,
+    /// The revision of the queues in that manifest.
+    queues: Option<LogIndex>,
     /// The time at which the stored copy last lacked nothing.
     current_at: Option<Instant>,
     update: Option<Update>,
@@ -79,18 +81,27 @@ impl Round<'_> {
         };
         let names = folder.names().await?;
         catalog.revision = names.iter().map(|name| name.revision + 1).fold(catalog.revision, u64::max);
-        Ok(Copy { term: self.term, catalog, positions: None, current_at: None, update: None, garbage: Vec::new() })
+        Ok(Copy {
+            term: self.term,
+            catalog,
+            log_start: None,
+            queues: None,
+            current_at: None,
+            update: None,
+            garbage: Vec::new(),
+        })
     }
 
-    async fn advance(&self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
+    async fn advance(&mut self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
         let (looked_at, local) = (self.handle.clock.instant(), self.local_range());
         if copy.update.is_none() {
             let has_all = copy.catalog.end().unwrap_or(local.start) == local.end;
-            if has_all && copy.positions == Some(self.positions()) {
+            let has_queues = copy.queues == self.given.progress.queues.revision();
+            if has_all && has_queues && copy.log_start == Some(self.handle.reader.log_start()) {
                 copy.current_at = Some(looked_at);
                 return self.delete_garbage(copy, folder).await;
             }
-            if !self.is_due(folder, copy.current_at) {
+            if has_queues && !self.is_due(folder, copy.current_at) {
                 return self.delete_garbage(copy, folder).await;
             }
             // A bucket that is down must not keep tombstones on disk.
@@ -151,20 +162,25 @@ impl Round<'_> {
     }
 
     /// Stores the manifest, and finds the garbage. Returns false if the bucket has lost an object of the copy.
-    async fn end_update(&self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
+    async fn end_update(&mut self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
         let mut unlisted = folder.names().await?;
         if !copy.catalog.spans.iter().all(|span| unlisted.remove(&span.name)) {
             copy.begin_anew();
             return Ok(false);
         }
-        let positions = self.positions();
-        folder.store_manifest(self.manifest(copy.catalog.clone()).await?).await?;
+        let manifest = self.manifest(folder, copy.catalog.clone()).await?;
+        let log_start = manifest.log_start;
+        folder.store_manifest(manifest).await?;
+        self.note_listed(&copy.catalog);
         unlisted.retain(|name| name.term <= self.term.get());
         if !unlisted.is_empty() {
             // A leader that was elected before this manifest arrived continues the earlier one.
             self.handle.reader.confirmed_end().await?;
         }
-        (copy.garbage, copy.positions, copy.update) = (Vec::from_iter(unlisted), Some(positions), None);
+        copy.garbage = Vec::from_iter(unlisted);
+        copy.log_start = Some(log_start);
+        copy.queues = self.given.progress.queues.revision();
+        copy.update = None;
         Ok(true)
     }
 

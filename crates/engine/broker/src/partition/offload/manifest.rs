@@ -8,8 +8,6 @@ use highwater_types::{LogIndex, Offset, Term};
 use tokio::time::Instant;
 
 use super::{Progress, Result, Round};
-use crate::partition::ReadError;
-use crate::runtime::blocking;
 
 /// The most objects that one round deletes, so that uploads do not wait long.
 pub(super) const DELETIONS_MAX: usize = 64;
@@ -22,12 +20,10 @@ pub(super) struct Written {
     term: Term,
     at: Instant,
     objects: Vec<Name>,
-    /// These changes wait for the bucket's interval.
-    positions: Positions,
+    queues: Option<LogIndex>,
+    /// A change of this offset waits for the bucket's interval.
+    log_start: Offset,
 }
-
-/// The first offset, and the revision of the queues.
-pub(super) type Positions = (Offset, Option<LogIndex>);
 
 impl Round<'_> {
     /// Returns whether more objects are to be deleted.
@@ -73,29 +69,38 @@ impl Round<'_> {
     }
 
     pub(super) async fn store_manifest(&mut self, folder: &Folder) -> Result<()> {
-        let objects = self.catalog.spans.iter().map(|span| span.name).collect();
-        let now = Written { term: self.term, at: self.handle.clock.instant(), objects, positions: self.positions() };
+        let now = Written {
+            term: self.term,
+            at: self.handle.clock.instant(),
+            objects: self.catalog.spans.iter().map(|span| span.name).collect(),
+            queues: self.given.progress.queues.revision(),
+            log_start: self.handle.reader.log_start(),
+        };
         let last = self.given.progress.manifest.as_ref().filter(|last| last.term == now.term);
-        let may_wait = |last: &Written| last.positions == now.positions || !self.is_due(folder, Some(last.at));
-        if last.is_some_and(|last| last.objects == now.objects && may_wait(last)) {
+        let may_wait = |last: &Written| last.log_start == now.log_start || !self.is_due(folder, Some(last.at));
+        if last.is_some_and(|last| last.objects == now.objects && last.queues == now.queues && may_wait(last)) {
             return Ok(());
         }
+        let manifest = self.manifest(folder, Catalog::clone(&self.catalog)).await?;
         let transactions = self.handle.reader.transactions.lock().to_bytes().unwrap_or_default();
-        folder.store_manifest(Manifest { transactions, ..self.manifest(Catalog::clone(&self.catalog)).await? }).await?;
+        folder.store_manifest(Manifest { transactions, ..manifest }).await?;
         self.given.progress.manifest = Some(now);
+        // A restore uses the copy of a compacted partition, even if that still has tiered objects.
+        if !self.given.settings.is_copied() {
+            self.note_listed(&self.catalog);
+        }
         Ok(())
     }
 
-    pub(super) fn positions(&self) -> Positions {
-        (self.handle.reader.log_start(), self.handle.queues.image().revision())
+    pub(super) fn note_listed(&self, catalog: &Catalog) {
+        self.handle.listed.lock().end = catalog.end().unwrap_or_default();
     }
 
     /// Returns the state of the partition with these objects, and without its transactions.
-    pub(super) async fn manifest(&self, catalog: Catalog) -> Result<Manifest> {
-        let (reader, queues) = (&self.handle.reader, self.handle.queues.image());
+    pub(super) async fn manifest(&mut self, folder: &Folder, catalog: Catalog) -> Result<Manifest> {
+        let queues = self.queues_to_store(folder).await?;
+        let reader = &self.handle.reader;
         let log_start = reader.log_start();
-        let encode = move || queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
-        let queues = blocking(encode).await.map_err(|_| ReadError::Stopped)?;
         let committed = *reader.committed.borrow();
         Ok(Manifest {
             term: self.term.get(),

@@ -8,7 +8,7 @@ use highwater_storage::{Boundary, RetentionPolicy};
 use highwater_tier::{Span, Step, Tier, TierError};
 use highwater_types::{Offset, OffsetRange};
 
-use super::{GARBAGE_MAX, Result, Round};
+use super::{GARBAGE_MAX, Result, Round, StoredQueues};
 use crate::partition::PartitionHandle;
 use crate::partition::retention::{KEEP_NOTHING, total_retention};
 use crate::planted::{Bug, is_planted};
@@ -45,10 +45,12 @@ impl PartitionHandle {
         let (catalog, committed) = (self.reader.catalog(), *self.reader.committed.borrow());
         let uploaded =
             if is_planted(Bug::OnlyCopyDeleted) && catalog.pending.is_some() { Some(committed) } else { catalog.end() };
-        let by_upload =
-            uploaded.filter(|_| trusts_uploads).and_then(|end| self.local_boundary(settings, end.min(committed)));
-        let deleted_below = self.reader.deleted_below.get().min(committed);
-        let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), deleted_below);
+        let uploaded = uploaded.filter(|_| trusts_uploads);
+        let by_upload = uploaded.and_then(|end| self.local_boundary(settings, end.min(committed)));
+        // Finished messages are deleted only when the bucket has their acks, but need not wait for that on the disk.
+        let finished = self.queues.done_below(&settings.retention_queues()).min(uploaded).unwrap_or_default();
+        let unneeded_below = self.reader.deleted_below.get().max(finished).min(committed);
+        let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), unneeded_below);
         by_upload.into_iter().chain(by_deletion).max_by_key(|boundary| boundary.id)
     }
 
@@ -111,6 +113,14 @@ impl Round<'_> {
         };
         let (policy, queues) = (total_retention(self.given.settings), self.given.settings.retention_queues());
         let is_stream = self.given.settings.stream_name().is_some();
-        Ok(self.handle.end_of_retention(policy, &queues, is_stream, end_by, |end| *end).await)
+        Ok(self.handle.end_of_retention(policy, &queues, is_stream, self.holding_queues(), end_by, |end| *end).await)
+    }
+
+    /// Returns the stored state of the queues if retention has to wait for it. A topic without uploads promises no restore,
+    /// and a full disk can be freed only by deletions while uploads fail.
+    fn holding_queues(&self) -> Option<&StoredQueues> {
+        let uploads = self.given.settings.tiering().is_some_and(|tiering| tiering.uploads);
+        let needs_space = self.given.progress.has_upload_failed && self.handle.check_disk().is_err();
+        (uploads && !needs_space).then_some(&self.given.progress.queues)
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use super::transactions::{AT_ONCE, transaction, until_applied};
 use super::*;
 use crate::disk_gate::DiskGate;
+use crate::restore::UploadedUntil;
 
 mod copy;
 mod retention;
@@ -26,6 +27,8 @@ struct Tiered {
     settings: TopicSettings,
     metadata: u64,
     progress: Progress,
+    /// Set while another partition of the cluster has records that are not uploaded.
+    others_lag: bool,
 }
 
 impl Tiered {
@@ -45,7 +48,7 @@ impl Tiered {
         let (bucket, cold_reads) = (tier.bucket().clone(), ColdReads::new(2).with_tier(Some(tier)));
         let run = Running::open_with(rig, log, network, cold_reads).await;
         run.partition.wait_until_serving().await.unwrap();
-        Self { run, bucket, settings, metadata: 1, progress: Progress::default() }
+        Self { run, bucket, settings, metadata: 1, progress: Progress::default(), others_lag: false }
     }
 
     async fn restart(self) -> Self {
@@ -69,12 +72,14 @@ impl Tiered {
 
     async fn round(&mut self) -> Result<bool, OffloadError> {
         let (memory, metadata) = (&Semaphore::new(UPLOADS_BYTES_MAX), Some(LogIndex::new(self.metadata)));
+        let uploaded_until = UploadedUntil(self.run.handle.listed_until().filter(|_| !self.others_lag));
         self.run
             .handle
             .offload(Offload {
                 settings: &self.settings,
                 metadata,
                 may_delete: true,
+                uploaded_until,
                 memory,
                 progress: &mut self.progress,
             })
@@ -85,7 +90,10 @@ impl Tiered {
     async fn settle(&mut self) {
         self.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
         until_applied(&self.run.handle).await;
-        while self.round().await.unwrap() {}
+        // Retention may change the queues, whose snapshot is taken in the next round and stored in the one after that.
+        for _ in 0..3 {
+            while self.round().await.unwrap() {}
+        }
         self.run.partition.apply_settings(&self.settings).await.unwrap();
     }
 

@@ -1,6 +1,6 @@
 //! What retention and deletions leave in the bucket and on disk.
 
-use highwater_groups::queue::{Command, GroupId, Outcome, QueueConfig, WorkerId};
+use highwater_groups::queue::{Command, GroupId, Outcome, QueueConfig, QueuesImage, WorkerId};
 
 use super::*;
 
@@ -35,6 +35,12 @@ impl Tiered {
             acked += leases.len() as u64;
         }
         acked
+    }
+
+    /// Returns the first message that a restore would deliver.
+    async fn stored_start(&self) -> u64 {
+        let manifest = self.run.handle.reader.folder().unwrap().newest_manifest().await.unwrap().unwrap();
+        QueuesImage::from_bytes(&manifest.queues).unwrap().queue(&group()).unwrap().start().get()
     }
 }
 
@@ -93,6 +99,40 @@ async fn objects_go_once_a_queue_has_acked_their_messages() {
         tiered.work_off(acked).await;
         tiered.settle().await;
         assert_eq!((tiered.marks()[0], tiered.objects().await.len()), (start, objects));
+    }
+}
+
+#[tokio::test]
+async fn acks_free_the_disk_at_once_but_the_bucket_only_after_the_uploads_of_the_other_partitions() {
+    let mut tiered = Tiered::with_backlog("retention.queues=ack:mail local.retention.bytes=-2").await;
+    tiered.work_off(5).await;
+    tiered.settle().await;
+    tiered.others_lag = true;
+    tiered.work_off(BACKLOG).await;
+    tiered.fill(1, HOUR).await;
+    assert_eq!((tiered.marks(), tiered.stored_start().await), ([0, BACKLOG, BACKLOG + 1], 5));
+
+    let mut tiered = Tiered { others_lag: true, ..tiered.restart().await };
+    tiered.fill(1, HOUR).await;
+    assert_eq!((tiered.marks()[0], tiered.stored_start().await), (0, 5), "a new leader keeps the stored state");
+    tiered.others_lag = false;
+    tiered.settle().await;
+    assert_eq!((tiered.marks()[0], tiered.stored_start().await), (BACKLOG, BACKLOG));
+}
+
+#[tokio::test]
+async fn acks_free_a_full_disk_although_uploads_fail() {
+    let tiered = Tiered::with_backlog("retention.queues=ack:mail local.retention.bytes=-2").await;
+    // The cluster has not claimed it, so every write is refused.
+    let refusing = Bucket::on(Arc::new(InMemory::new()), highwater_bucket::BucketOptions::default());
+    let mut tiered = tiered.restart_on(Tier::new(refusing, 1 << 20)).await;
+    tiered.run.write("key=value", None).await.unwrap();
+    tiered.work_off(BACKLOG + 1).await;
+    tiered.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
+    for (free_bytes, start) in [(1, 0), (0, BACKLOG + 1)] {
+        tiered.run.handle.disk_gate.observe(DiskSpace { free_bytes, ..ROOM });
+        assert!(tiered.round().await.is_err());
+        assert_eq!(tiered.marks()[0], start);
     }
 }
 
