@@ -26,8 +26,9 @@ use crate::router::Router;
 /// A frozen node must not delay the last uploads of a stop for long.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const ROUNDS_PER_INTERVAL: u32 = 10;
-/// A partition is named in the log when positions have waited for it during so many rounds.
-const LATE_ROUNDS: u32 = 3 * ROUNDS_PER_INTERVAL;
+/// A partition is named in the log when its upload is so many intervals old, and at least [`LATE_MIN`].
+const LATE_INTERVALS: u32 = 3;
+const LATE_MIN: Duration = Duration::from_secs(30);
 
 /// Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -60,24 +61,26 @@ impl UploadReports {
     /// Asks the nodes several times in each `interval` of the bucket, with pauses of at least `pause_min`.
     pub(super) async fn run(self, interval: Duration, pause_min: Duration) {
         let pause = pause_min.max(interval / ROUNDS_PER_INTERVAL);
-        let mut unchanged_rounds: u32 = 0;
+        let age_max = LATE_MIN.max(LATE_INTERVALS * interval);
+        let began = self.clock.instant();
+        let mut was_late = false;
         loop {
-            let before = *self.until.borrow();
             sleep(pause).await;
             self.refresh().await;
-            if *self.until.borrow() == before {
-                unchanged_rounds = unchanged_rounds.saturating_add(1);
-                if unchanged_rounds == LATE_ROUNDS {
-                    self.warn_about_slowest();
-                }
-            } else if std::mem::take(&mut unchanged_rounds) >= LATE_ROUNDS {
+            let until = self.until.borrow().0.unwrap_or(began);
+            let is_late = self.clock.instant().saturating_duration_since(until) > age_max;
+            if is_late && !was_late {
+                self.warn_about_slowest();
+            } else if was_late && !is_late {
                 tracing::info!("the positions of groups and queues are stored in the bucket again");
             }
+            was_late = is_late;
         }
     }
 
     fn warn_about_slowest(&self) {
-        let Some(id) = self.known.lock().slowest() else { return };
+        // A node that is out of contact reports that, and does not know which partition is the slowest.
+        let Some(id) = self.known.lock().slowest().filter(|_| self.contact.has_current_metadata()) else { return };
         let image = self.router.image();
         let Some(topic) = image.topic_by_id(id.topic) else { return };
         tracing::warn!(

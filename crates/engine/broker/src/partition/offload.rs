@@ -57,7 +57,6 @@ pub(crate) struct Progress {
     pub(crate) pause: Duration,
     /// The time at which all records were last known to be uploaded. Without one, they may have waited for an earlier leader.
     uploaded_at: Option<Instant>,
-    has_upload_failed: bool,
     manifest: Option<manifest::Written>,
     queues: StoredQueues,
     /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
@@ -152,7 +151,6 @@ impl Round<'_> {
         // A failure of one step must not keep the others from freeing space.
         let expired = self.expire().await;
         let uploaded = self.upload().await;
-        self.given.progress.has_upload_failed = uploaded.is_err();
         let cleaned = self.store_manifest_and_clean().await;
         Ok(uploaded? | expired? | cleaned?)
     }

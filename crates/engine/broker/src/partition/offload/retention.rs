@@ -8,7 +8,7 @@ use highwater_storage::{Boundary, RetentionPolicy};
 use highwater_tier::{Span, Step, Tier, TierError};
 use highwater_types::{Offset, OffsetRange};
 
-use super::{GARBAGE_MAX, Result, Round, StoredQueues};
+use super::{GARBAGE_MAX, Result, Round};
 use crate::partition::PartitionHandle;
 use crate::partition::retention::{KEEP_NOTHING, total_retention};
 use crate::planted::{Bug, is_planted};
@@ -113,14 +113,9 @@ impl Round<'_> {
         };
         let (policy, queues) = (total_retention(self.given.settings), self.given.settings.retention_queues());
         let is_stream = self.given.settings.stream_name().is_some();
-        Ok(self.handle.end_of_retention(policy, &queues, is_stream, self.holding_queues(), end_by, |end| *end).await)
-    }
-
-    /// Returns the stored state of the queues if retention has to wait for it. A topic without uploads promises no restore,
-    /// and a full disk can be freed only by deletions while uploads fail.
-    fn holding_queues(&self) -> Option<&StoredQueues> {
+        // A topic without uploads promises no restore.
         let uploads = self.given.settings.tiering().is_some_and(|tiering| tiering.uploads);
-        let needs_space = self.given.progress.has_upload_failed && self.handle.check_disk().is_err();
-        (uploads && !needs_space).then_some(&self.given.progress.queues)
+        let stored = uploads.then_some(&self.given.progress.queues);
+        Ok(self.handle.end_of_retention(policy, &queues, is_stream, stored, end_by, |end| *end).await)
     }
 }

@@ -1,6 +1,6 @@
 //! Chooses the state of the queues for the manifests of a partition. It is the newest one that [`UploadedUntil`] covers.
 //!
-//! Invariant: retention deletes no record for an ack that this state lacks, unless the disk is full and uploads fail.
+//! Invariant: the retention of a tiered partition deletes no record for an ack that this state lacks, even on a full disk.
 //!
 //! [`UploadedUntil`]: crate::restore::UploadedUntil
 

@@ -121,7 +121,7 @@ async fn acks_free_the_disk_at_once_but_the_bucket_only_after_the_uploads_of_the
 }
 
 #[tokio::test]
-async fn acks_free_a_full_disk_although_uploads_fail() {
+async fn acks_that_the_bucket_cannot_get_free_a_full_disk_only_if_uploads_are_turned_off() {
     let tiered = Tiered::with_backlog("retention.queues=ack:mail local.retention.bytes=-2").await;
     // The cluster has not claimed it, so every write is refused.
     let refusing = Bucket::on(Arc::new(InMemory::new()), highwater_bucket::BucketOptions::default());
@@ -129,11 +129,14 @@ async fn acks_free_a_full_disk_although_uploads_fail() {
     tiered.run.write("key=value", None).await.unwrap();
     tiered.work_off(BACKLOG + 1).await;
     tiered.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
-    for (free_bytes, start) in [(1, 0), (0, BACKLOG + 1)] {
-        tiered.run.handle.disk_gate.observe(DiskSpace { free_bytes, ..ROOM });
+    tiered.run.handle.disk_gate.observe(DiskSpace { free_bytes: 0, ..ROOM });
+    for (settings, start) in [("", 0), ("remote.log.copy.disable=true", BACKLOG + 1)] {
+        tiered.set(settings);
         assert!(tiered.round().await.is_err());
+        tiered.run.partition.apply_settings(&tiered.settings).await.unwrap();
         assert_eq!(tiered.marks()[0], start);
     }
+    assert_eq!(tiered.marks()[1], BACKLOG + 1, "the records have left the disk");
 }
 
 #[tokio::test]
