@@ -294,7 +294,7 @@ impl Links {
 
     fn attach(&mut self, address: Address) {
         let Some(link) = self.links.get_mut(&address) else { return };
-        let node = match self.service.locate_host(address, link.attempts) {
+        let node = match self.service.locate_host(address, link) {
             Location::At(node) => node,
             Location::Unknown => return self.lost(address, "it has no leader"),
             Location::Gone => return self.gone(address),

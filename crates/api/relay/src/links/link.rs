@@ -63,6 +63,11 @@ impl Link {
         !self.subscriptions.is_empty() || !self.held.is_empty() || !self.void.is_empty()
     }
 
+    /// Returns whether it has messages that it must claim at a new host.
+    pub(super) fn has_messages(&self) -> bool {
+        !self.held.is_empty() || self.is_settling()
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         !self.is_publishing() && !self.is_settling() && !self.is_consuming() && self.call.is_none()
     }

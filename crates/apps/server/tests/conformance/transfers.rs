@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::simulate;
-use super::drivers::{Outcome, QUEUE, Scene, http};
+use super::drivers::{Outcome, QUEUE, Scene, amqp, http};
+use super::machine::Power;
 
 #[test]
 fn a_transfer_right_after_another_is_not_delayed() {
@@ -52,4 +53,22 @@ fn busy_workers_lose_no_lease_while_the_leadership_moves() {
         let acked = cluster.ask(&format!("GET /v1/queues/{QUEUE}/-"), Value::Null).await["acked"].clone();
         assert_eq!((runs.get(), acked), (MESSAGES, json!(MESSAGES)), "each message ran once");
     });
+}
+
+#[test]
+fn an_amqp_client_keeps_its_message_in_a_transfer_while_the_third_node_is_frozen() {
+    for (from, to, frozen) in [(0, 1, 2), (0, 2, 1), (1, 0, 2), (1, 2, 0), (2, 0, 1), (2, 1, 0)] {
+        simulate(3, async |cluster| {
+            let scene = Scene::new(cluster, amqp::new).await;
+            scene.lead(from).await;
+            let mut holder = scene.client_at(from, "holder");
+            let mut rival = scene.client_at(to, "rival");
+            holder.publish_all(&["job"]).await;
+            let taken = holder.next().await;
+            cluster.set(frozen, Power::Frozen);
+            scene.lead(to).await;
+            assert_eq!(rival.take_within(4).await, None, "from node {from} to node {to}");
+            assert_eq!(holder.settle(&taken, true).await, Outcome::Done);
+        });
+    }
 }
