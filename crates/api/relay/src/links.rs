@@ -35,6 +35,8 @@ type Result<T> = std::result::Result<T, Refusal>;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts to attach grows by a millisecond each time, up to this.
 const PAUSE_MS_MAX: u32 = 50;
+/// The interval at which links that are attaching check whether another node has become the leader.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The attempts after which a call asks the nodes whether its queue has stopped. They take longer than an election.
 const ATTEMPTS_BEFORE_CHECK: u32 = 100;
 /// The interval at which links whose publications are held back check whether the node stops.
@@ -73,6 +75,7 @@ pub struct Links {
     /// The outcome of the running call; the inner `None` if its queue is gone.
     answer: Option<Result<Option<Answer>>>,
     retry: Option<Pin<Box<Sleep>>>,
+    leader_check: Option<Pin<Box<Sleep>>>,
     sweep_at: usize,
     /// Why settlements were given up or came too late, until [`Links::until_settled`] reports it.
     unsettled: Option<Refusal>,
@@ -96,6 +99,7 @@ impl Links {
             reports: VecDeque::new(),
             answer: None,
             retry: None,
+            leader_check: None,
             sweep_at: SWEEP_FROM,
             unsettled: None,
             blocking: None,
@@ -268,6 +272,11 @@ impl Links {
             self.check_stop();
             return Poll::Ready(());
         }
+        if self.leader_check.take_if(|check| check.as_mut().poll(context).is_ready()).is_some() {
+            self.take_notices();
+            self.leave_wrong_nodes();
+            return Poll::Ready(());
+        }
         ready!(self.notices.poll_filled(context));
         self.take_notices();
         Poll::Ready(())
@@ -294,7 +303,7 @@ impl Links {
 
     fn attach(&mut self, address: Address) {
         let Some(link) = self.links.get_mut(&address) else { return };
-        let node = match self.service.locate_host(address, link) {
+        let node = match self.service.locate_host(address, link.attempts) {
             Location::At(node) => node,
             Location::Unknown => return self.lost(address, "it has no leader"),
             Location::Gone => return self.gone(address),
@@ -316,8 +325,25 @@ impl Links {
             true => self.service.attach_here(address, attachment),
             false => self.service.attach_at(node, attachment),
         };
-        link.attaching(id, host);
+        link.attaching(id, node, host);
         self.addresses.insert(id, address);
+        self.check_leaders_later();
+    }
+
+    fn check_leaders_later(&mut self) {
+        self.leader_check.get_or_insert_with(|| Box::pin(sleep(LEADER_CHECK_INTERVAL)));
+    }
+
+    /// A link would otherwise wait at a frozen node until the leader has given its messages to other consumers.
+    fn leave_wrong_nodes(&mut self) {
+        let attaching = self.links.iter().filter(|(_, link)| link.is_attaching()).map(|(address, _)| *address);
+        for address in attaching.collect::<Vec<_>>() {
+            let leader = self.service.leader_at(address);
+            match leader.zip(self.links.get(&address)) {
+                Some((leader, link)) if link.misses(leader) => self.lost(address, "its leader has changed"),
+                _ => self.check_leaders_later(),
+            }
+        }
     }
 
     fn take_notices(&mut self) {
@@ -371,6 +397,8 @@ impl Links {
     fn lose(&mut self, address: Address, lost: &Lost) {
         let Some(loss) = self.links.get_mut(&address).map(|link| link.lose(lost)) else { return };
         if loss.has_late_verdict || loss.has_second_worker {
+            let queue = self.service.name_of(address);
+            tracing::warn!(client = self.client, queue, "unacked messages were taken back during a change of leader");
             self.unsettled = Some(self.lost_messages(address));
         }
         if loss.has_second_worker {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::Offset;
+use highwater_types::{NodeId, Offset};
 use tokio::time::Instant;
 
 use crate::mailbox::Mailbox;
@@ -14,6 +14,10 @@ use crate::protocol::{
 #[derive(Debug, Default)]
 pub(super) struct Link {
     host: Option<(LinkId, Mailbox<Inbound>)>,
+    /// The node of the last attempt.
+    node: Option<NodeId>,
+    /// The node at which it was last attached.
+    last_node: Option<NodeId>,
     /// Publications and calls wait for this, so that they are not sent again with every failed attempt.
     is_attached: bool,
     pub(super) attempts: u32,
@@ -63,9 +67,13 @@ impl Link {
         !self.subscriptions.is_empty() || !self.held.is_empty() || !self.void.is_empty()
     }
 
-    /// Returns whether it has messages that it must claim at a new host.
-    pub(super) fn has_messages(&self) -> bool {
-        !self.held.is_empty() || self.is_settling()
+    pub(super) const fn is_attaching(&self) -> bool {
+        self.host.is_some() && !self.is_attached
+    }
+
+    /// Returns whether it waits at another node than this leader. The node that it has left may only seem to lead still.
+    pub(super) fn misses(&self, leader: NodeId) -> bool {
+        self.node != Some(leader) && self.last_node != Some(leader)
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -166,8 +174,9 @@ impl Link {
     }
 
     /// Takes the host that has got the attachment.
-    pub(super) fn attaching(&mut self, id: LinkId, host: Mailbox<Inbound>) {
+    pub(super) fn attaching(&mut self, id: LinkId, node: NodeId, host: Mailbox<Inbound>) {
         self.host = Some((id, host));
+        self.node = Some(node);
         for verdict in [Verdict::Ack, Verdict::Reject] {
             let offsets: Vec<Offset> =
                 self.settling.iter().filter(|(_, its)| **its == verdict).map(|(offset, _)| *offset).collect();
@@ -190,6 +199,7 @@ impl Link {
         match notice {
             Notice::Attached {} => {
                 self.is_attached = true;
+                self.last_node = self.node;
                 let attempts: Vec<Publication> = self.publications.values_mut().map(Publication::attempt).collect();
                 attempts.into_iter().for_each(|attempt| self.send(Request::Publish(attempt)));
                 self.call.iter().for_each(|call| self.send(Request::Call(call.clone())));

@@ -6,14 +6,11 @@ use highwater_routing::topology::Home;
 use highwater_types::{NodeId, TopicPartition};
 use tokio::time::timeout;
 
-use super::link::Link;
 use crate::RelayService;
 use crate::protocol::Address;
 
 /// A node that hangs must not delay the search for the leader that succeeds it.
 const STOPPED_TIMEOUT: Duration = Duration::from_millis(300);
-/// The attempts for which a link with unacked messages waits until this node's replica knows the leader. They take a second.
-const ATTEMPTS_BEFORE_GUESS: u32 = 45;
 
 pub(super) enum Location {
     At(NodeId),
@@ -25,7 +22,7 @@ pub(super) enum Location {
 
 impl RelayService {
     /// Returns the node to try. A node that knows no leader of the partition tries the replicas in turn.
-    pub(super) fn locate_host(&self, address: Address, link: &Link) -> Location {
+    pub(super) fn locate_host(&self, address: Address, attempts: u32) -> Location {
         let image = self.router.image();
         let id = match address {
             Address::Replies { node, .. } => return Location::At(node),
@@ -44,12 +41,13 @@ impl RelayService {
         if let Some(leader) = self.router.known_leader(id) {
             return Location::At(leader);
         }
-        // A guess may hang at a frozen node until the new leader has given the link's messages to other consumers.
-        if link.has_messages() && link.attempts < ATTEMPTS_BEFORE_GUESS && self.router.is_open(id) {
-            return Location::Unknown;
-        }
-        let in_turn = assignment.replicas.get(link.attempts as usize % assignment.replicas.len().max(1));
+        let in_turn = assignment.replicas.get(attempts as usize % assignment.replicas.len().max(1));
         in_turn.copied().map_or(Location::Unknown, Location::At)
+    }
+
+    /// Returns the node that is known to lead the partition of an address.
+    pub(super) fn leader_at(&self, address: Address) -> Option<NodeId> {
+        self.cluster_description.known_leader(self.partition_at(address)?)
     }
 
     /// Returns the partition that stores the messages of an address.

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_tests::wait::until;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -55,9 +56,12 @@ fn busy_workers_lose_no_lease_while_the_leadership_moves() {
     });
 }
 
+/// The old leader, the new one, and the frozen replica.
+const ROLES: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+
 #[test]
 fn an_amqp_client_keeps_its_message_in_a_transfer_while_the_third_node_is_frozen() {
-    for (from, to, frozen) in [(0, 1, 2), (0, 2, 1), (1, 0, 2), (1, 2, 0), (2, 0, 1), (2, 1, 0)] {
+    for [from, to, frozen] in ROLES {
         simulate(3, async |cluster| {
             let scene = Scene::new(cluster, amqp::new).await;
             scene.lead(from).await;
@@ -67,6 +71,28 @@ fn an_amqp_client_keeps_its_message_in_a_transfer_while_the_third_node_is_frozen
             let taken = holder.next().await;
             cluster.set(frozen, Power::Frozen);
             scene.lead(to).await;
+            assert_eq!(rival.take_within(4).await, None, "from node {from} to node {to}");
+            assert_eq!(holder.settle(&taken, true).await, Outcome::Done);
+        });
+    }
+}
+
+#[test]
+fn an_amqp_client_of_a_node_without_a_replica_keeps_its_message_in_such_a_transfer() {
+    for roles in ROLES {
+        simulate(4, async |cluster| {
+            amqp::new(cluster.clone(), 0, "owner").declare().await;
+            let replicas = || Vec::from_iter((0..4).filter(|node| cluster.replica(*node, QUEUE).is_some()));
+            until("three replicas are open", async || replicas().len() == 3).await;
+            let [from, to, frozen] = roles.map(|role| replicas()[role]);
+            let outside = (0..4).find(|node| !replicas().contains(node)).unwrap();
+            cluster.lead(QUEUE, from).await;
+            let mut holder = amqp::new(cluster.clone(), outside, "holder");
+            let mut rival = amqp::new(cluster.clone(), to, "rival");
+            holder.publish_all(&["job"]).await;
+            let taken = holder.next().await;
+            cluster.set(frozen, Power::Frozen);
+            cluster.lead(QUEUE, to).await;
             assert_eq!(rival.take_within(4).await, None, "from node {from} to node {to}");
             assert_eq!(holder.settle(&taken, true).await, Outcome::Done);
         });

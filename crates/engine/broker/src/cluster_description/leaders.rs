@@ -73,6 +73,12 @@ impl ClusterDescription {
         leaders
     }
 
+    /// Returns the leader of a partition if it is known without asking another node.
+    pub fn known_leader(&self, id: TopicPartition) -> Option<NodeId> {
+        let (leaders, _) = self.known_leaders([id]);
+        leaders.get(&id).map(|(leader, _)| *leader)
+    }
+
     /// Also returns the partitions for which other nodes have to be asked.
     fn known_leaders(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> (Leaders, Vec<TopicPartition>) {
         let image = self.router.image();
