@@ -80,9 +80,12 @@ pub struct Catalog {
     pub garbage: Vec<(Name, Offset)>,
     /// The revision of the metadata by which the last upload was made. Older settings must not delete it.
     pub metadata: Option<LogIndex>,
+    /// The offset below which records have expired, or were never uploaded. It is too low if an earlier release has stored the
+    /// catalog.
+    pub complete_from: Offset,
 }
 
-message! { Catalog { revision = 1, spans = 2, pending = 3, garbage = 4, metadata = 5 } }
+message! { Catalog { revision = 1, spans = 2, pending = 3, garbage = 4, metadata = 5, complete_from = 6 } }
 
 /// The payload of a log entry that changes a catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,6 +147,9 @@ impl Catalog {
         match step {
             Step::Begin { term } => self.pending = Some(Name { revision, term }),
             Step::Add { span, metadata } => {
+                if !span.is_page() && self.end() < Some(span.start) {
+                    self.complete_from = span.start;
+                }
                 let place = |offset| self.spans.partition_point(|listed| listed.start < offset);
                 let replaced = place(span.start)..place(span.end);
                 self.spans.splice(replaced, [span]);
@@ -151,6 +157,7 @@ impl Catalog {
             }
             Step::Unfold { spans } => self.replace_first(self.spans.len().min(1), spans),
             Step::Expire { below } => {
+                self.complete_from = self.complete_from.max(below);
                 self.replace_first(self.spans.partition_point(|span| span.end <= below), Vec::new());
                 // The same offsets are uploaded again if tiered storage is turned off and on.
                 self.garbage.iter_mut().filter(|(_, end)| *end <= below).for_each(|(_, end)| *end = Offset::ZERO);
@@ -171,6 +178,11 @@ impl Catalog {
     /// Returns the offset after the last one in the bucket.
     pub fn end(&self) -> Option<Offset> {
         self.spans.last().map(|span| span.end)
+    }
+
+    /// Returns the first offset that the bucket still has to get.
+    pub fn awaited_from(&self) -> Offset {
+        self.end().unwrap_or(self.complete_from)
     }
 
     /// Returns the size of the batches in the bucket.

@@ -135,8 +135,7 @@ impl LastUploads {
 
     /// Returns the offsets below which the records of this node's replicas belong in the bucket.
     fn ends_for_upload(&self) -> Vec<(TopicPartition, Offset)> {
-        let uploads = |settings: &TopicSettings| settings.tiering().is_some_and(|tiering| tiering.uploads);
-        let partitions = self.partitions_with(uploads);
+        let partitions = self.partitions_with(TopicSettings::uploads_history);
         partitions.into_iter().map(|(id, handle)| (id, handle.end_for_upload())).collect()
     }
 

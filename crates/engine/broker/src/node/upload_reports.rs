@@ -72,7 +72,7 @@ impl UploadReports {
             if is_late && !was_late {
                 self.warn_about_slowest();
             } else if was_late && !is_late {
-                tracing::info!("the positions of groups and queues are stored in the bucket again");
+                tracing::info!("positions and deletions are stored in the bucket again");
             }
             was_late = is_late;
         }
@@ -80,13 +80,16 @@ impl UploadReports {
 
     fn warn_about_slowest(&self) {
         // A node that is out of contact reports that, and does not know which partition is the slowest.
-        let Some(id) = self.known.lock().slowest().filter(|_| self.contact.has_current_metadata()) else { return };
+        if !self.contact.has_current_metadata() {
+            return;
+        }
+        let Some(id) = self.known.lock().slowest() else { return };
         let image = self.router.image();
         let Some(topic) = image.topic_by_id(id.topic) else { return };
         tracing::warn!(
             topic = %topic.name,
             partition = %id.partition,
-            "the bucket gets no newer positions of groups and queues until it has the records of this partition; \
+            "the bucket gets no newer positions and deletions until it has the records of this partition; \
             check cluster health, and look for an open transaction"
         );
     }
@@ -135,8 +138,7 @@ impl UploadReports {
 }
 
 fn is_uploaded(topic: &Topic) -> bool {
-    let settings = &topic.settings;
-    !topic.is_internal() && (settings.is_copied() || settings.tiering().is_some_and(|tiering| tiering.uploads))
+    !topic.is_internal() && topic.settings.is_uploaded()
 }
 
 fn uploading_partitions(image: &MetadataImage) -> BTreeSet<TopicPartition> {

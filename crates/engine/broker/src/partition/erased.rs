@@ -72,12 +72,10 @@ impl PartitionHandle {
     }
 
     /// Has the leader erase the records before an offset, and those that the queues have finished if the retention says so.
-    /// Finished records from `held_from` on do not move the first offset.
     pub(super) async fn erase_for_retention(
         &self,
         below: Option<Offset>,
         queues: &QueueRetention,
-        held_from: Offset,
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         if !self.leadership().serves_writes {
             return Ok(());
@@ -87,7 +85,7 @@ impl PartitionHandle {
         if !finished.is_empty() {
             let unread_from = self.held_for_consumers(Cause::Freeing).await;
             finished = self.finished(queues, unread_from);
-            freed_below = self.needed_by_queues().unwrap_or_default().min(unread_from).min(held_from);
+            freed_below = self.needed_by_queues().unwrap_or_default().min(unread_from);
         }
         let below = below.unwrap_or_default().max(freed_below).min(self.last_stable());
         finished.remove(OffsetRange::new(Offset::ZERO, below));

@@ -12,7 +12,7 @@ mod listed;
 mod manifest;
 mod object;
 mod retention;
-mod stored_queues;
+mod stored_state;
 mod upload;
 
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub(super) use self::listed::SharedListed;
-pub(super) use self::stored_queues::StoredQueues;
+use self::stored_state::StoredState;
 pub(crate) use self::upload::UPLOADS_BYTES_MAX;
 use super::{DeleteError, PartitionHandle, ReadError};
 use crate::planted::{self, Site};
@@ -48,6 +48,12 @@ pub(crate) enum OffloadError {
     NotCommitted(#[from] DeleteError),
 }
 
+impl OffloadError {
+    const fn is_damage_on_disk(&self) -> bool {
+        matches!(self, Self::Damaged(_) | Self::Read(ReadError::Storage(highwater_storage::ReadError::Corrupt(_))))
+    }
+}
+
 type Result<T> = std::result::Result<T, OffloadError>;
 
 /// What a leader remembers between its rounds.
@@ -58,7 +64,7 @@ pub(crate) struct Progress {
     /// The time at which all records were last known to be uploaded. Without one, they may have waited for an earlier leader.
     uploaded_at: Option<Instant>,
     manifest: Option<manifest::Written>,
-    queues: StoredQueues,
+    stored: StoredState,
     /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
     swept_at: Option<Instant>,
     unlisted: Vec<Name>,
@@ -105,9 +111,9 @@ impl PartitionHandle {
     pub(crate) async fn offload(&self, given: Offload<'_>) -> Result<bool> {
         planted::pass(Site::Offload, self.replica().group());
         self.as_leader(given, |mut round| async move {
-            // Notes the high watermark, so that an upload in this round counts up to the present time.
-            self.listed_until();
-            round.advance_stored_queues().await?;
+            // With this, an upload in this round counts up to the present time.
+            self.note_high_watermark();
+            round.advance_stored_state().await?;
             let tiered = round.keep_tiered().await;
             Ok(round.keep_copy().await? | tiered?)
         })

@@ -74,9 +74,9 @@ pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset
     let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
     let end = records(manifest).end;
     deleted_below.advance(manifest.log_start);
-    // The queues are older than the first offset, which a limit or a client may have moved since.
-    let readable = without(&self::queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
-    *queues.lock() = without(&readable, OffsetRange::new(end, continues_at));
+    // The queues are older than the first offset, which a limit may have moved since.
+    let readable = without(self::queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
+    *queues.lock() = without(readable, OffsetRange::new(end, continues_at));
     let index = queues.lock().revision().map_or(0, LogIndex::get);
     let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
     *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..catalog.clone() });
@@ -90,9 +90,9 @@ pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset
     Ok((index, state.encode()))
 }
 
-fn without(stored: &QueuesImage, lost: OffsetRange) -> QueuesImage {
-    let mut queues = stored.clone();
-    endings(stored, lost).for_each(|record| queues.replay(&record));
+fn without(mut queues: QueuesImage, lost: OffsetRange) -> QueuesImage {
+    let records: Vec<QueueRecord> = endings(&queues, lost).collect();
+    records.iter().for_each(|record| queues.replay(record));
     queues
 }
 
@@ -130,7 +130,7 @@ mod tests {
             });
         }
         replay(Change::Retained { offset: retained, record: Bytes::from_static(b"record") });
-        let restored = without(&stored, OffsetRange::new(lost, end));
+        let restored = without(stored, OffsetRange::new(lost, end));
         let queue = restored.queue(&group).unwrap();
         assert!(queue.dead(OffsetRange::new(Offset::ZERO, end)).map(|(offset, _)| offset).eq([uploaded, retained]));
         assert!(!queue.is_done(Offset::ZERO) && !queue.is_done(end));

@@ -10,12 +10,11 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
 use highwater_groups::deletion::{Cause, waits_for};
-use highwater_groups::queue::{GroupId, QueueConfig};
+use highwater_groups::queue::{GroupId, Queue, QueueConfig};
 use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::{Boundary, LogError, ReserveError, RetentionPolicy};
 use highwater_types::{FeatureLevel, Offset};
 
-use super::offload::StoredQueues;
 use super::{Partition, PartitionHandle};
 use crate::planted::{Bug, is_planted};
 use crate::raft::ReplicaError;
@@ -89,7 +88,7 @@ impl Partition {
         let log = &self.handle.reader.log;
         let now = self.clock.trusted();
         let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
-        let end = self.handle.end_of_retention(policy, queues, is_stream, None, end_by, |end| end.next_offset).await;
+        let end = self.handle.end_of_retention(policy, queues, is_stream, end_by, |end| end.next_offset).await;
         self.trim(end).await
     }
 
@@ -115,13 +114,12 @@ fn lost_below(ends: &[(Cause, Option<Offset>)], config: &QueueConfig) -> Option<
 
 impl PartitionHandle {
     /// Prepares the queues, and returns up to where records may be removed. `end_by` returns the last end of a segment or an
-    /// object, up to an offset, before which a policy keeps nothing. The `stored` queues hold records as the present ones do.
+    /// object, up to an offset, before which a policy keeps nothing.
     pub(super) async fn end_of_retention<End>(
         &self,
         policy: RetentionPolicy,
         queues: &QueueRetention,
         is_stream: bool,
-        stored: Option<&StoredQueues>,
         end_by: impl Fn(&RetentionPolicy, Offset) -> Option<End>,
         offset_of: fn(&End) -> Offset,
     ) -> Option<End> {
@@ -137,26 +135,20 @@ impl PartitionHandle {
         }
         // Uploaded records leave a full disk without being deleted.
         let frees_disk = self.reader.catalog().end().is_none_or(|end| offset_by(&policy, committed) > Some(end));
-        let held_for_restore =
-            |cause| stored.map_or(Offset::MAX, |stored| self.queues.with_image(|image| stored.held_from(image, cause)));
         let mut end = None;
         for (cause, limit) in self.limits_of(policy) {
-            let may_go = |below: Offset| {
-                let end = offset_by(&limit, below.min(held_for_restore(cause)));
-                end.filter(|end| !self.waits_for_copies(*end, frees_disk))
-            };
+            let may_go = |below| offset_by(&limit, below).filter(|end| !self.waits_for_copies(*end, frees_disk));
             end = end.max(self.end_for(cause, frees_disk, may_go).await);
         }
         let frees_finished = self.queues.done_below(queues).is_some();
         if is_stream {
-            let held_from = held_for_restore(Cause::Freeing);
-            if !follows && let Err(error) = Box::pin(self.erase_for_retention(end, queues, held_from)).await {
+            if !follows && let Err(error) = Box::pin(self.erase_for_retention(end, queues)).await {
                 self.log_retry(&error, "could not yet erase the entries that retention removes; retrying");
             }
             return last_end(&KEEP_NOTHING, self.reader.deleted_below.get());
         }
         if frees_finished {
-            let may_go = |below: Offset| offset_by(&KEEP_NOTHING, below.min(held_for_restore(Cause::Freeing)));
+            let may_go = |below| offset_by(&KEEP_NOTHING, below);
             end = end.max(self.end_for(Cause::Freeing, frees_disk, may_go).await);
         }
         last_end(&KEEP_NOTHING, end.unwrap_or_default().max(self.reader.deleted_below.get()))
@@ -171,6 +163,16 @@ impl PartitionHandle {
             (by_age, RetentionPolicy { bytes_max: None, ..policy }),
             (Cause::Size, RetentionPolicy { age_ms_max: None, bytes_max }),
         ]
+    }
+
+    /// Returns the limits of a topic that wait for none of its queue groups. They do not wait for the bucket either.
+    pub(super) fn strict_limits(&self, settings: &TopicSettings) -> RetentionPolicy {
+        let [(by_age, age), (_, size)] = self.limits_of(total_retention(settings));
+        let is_awaited = |queue: &Queue| waits_for(by_age, queue.config().reader());
+        if self.queues.with_image(|image| image.queues().any(|(_, queue)| is_awaited(queue))) {
+            return size;
+        }
+        RetentionPolicy { age_ms_max: age.age_ms_max, ..size }
     }
 
     fn bytes_of_copies(&self) -> u64 {

@@ -67,6 +67,16 @@ impl TopicSettings {
         })
     }
 
+    /// Returns whether tiered storage is on, and new records are uploaded.
+    pub fn uploads_history(&self) -> bool {
+        self.tiering().is_some_and(|tiering| tiering.uploads)
+    }
+
+    /// Returns whether a cluster with a bucket can restore the new records of this topic.
+    pub fn is_uploaded(&self) -> bool {
+        self.uploads_history() || self.is_copied()
+    }
+
     /// Returns whether the records that the topic has in the bucket are to be deleted.
     pub fn deletes_remote(&self) -> bool {
         !self.is_on(Setting::RemoteStorageEnable) && self.is_on(Setting::RemoteLogDeleteOnDisable)

@@ -1,5 +1,5 @@
-//! A worker writes a result for each job, and then acks the job and commits an offset. At no moment may the bucket have such
-//! a position without the result.
+//! Workers write a result for each job. Then one acks the job and commits an offset, and the other deletes the job. At no
+//! moment may the bucket have such a position or deletion without the result.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,6 +26,8 @@ use crate::world::World;
 
 /// Its short segments are uploaded at once, and deleted when their jobs are acked.
 const JOBS: Place = ("jobs", 0);
+/// Its worker deletes each job, mostly before it is uploaded.
+const INBOX: Place = ("inbox", 0);
 /// Its records wait for the interval.
 const RESULTS: Place = ("results", 0);
 
@@ -45,6 +47,7 @@ message! { GroupsCopy { state = 3 } }
 struct Stored {
     bucket: SimBucket,
     jobs: Folder,
+    inbox: Folder,
     results: Folder,
 }
 
@@ -56,22 +59,28 @@ pub fn positions_follow_results(world: &mut World) {
     assert!(clients.within(world, STUCK_MS, &|_| prepared.is_finished()));
     let node = prepared.now_or_never().unwrap().unwrap();
     let folder = |place| bucket.direct().folder(located(&node, place).unwrap());
-    let stored = Stored { bucket: bucket.clone(), jobs: folder(JOBS), results: folder(RESULTS) };
+    let stored = Stored { bucket: bucket.clone(), jobs: folder(JOBS), inbox: folder(INBOX), results: folder(RESULTS) };
     drop(node);
 
     let results = Results::default();
     let worker = world.local.spawn_local(work(clients.clone(), results.clone()));
-    world.local.spawn_local(watch(stored.clone(), results.clone(), world.history.clone()));
+    let deleted = Results::default();
+    let deleter = world.local.spawn_local(work_and_delete(clients.clone(), deleted.clone()));
+    world.local.spawn_local(watch(stored.clone(), results.clone(), deleted, world.history.clone()));
     clients.within(world, 3_000, &|_| false);
     disturb(world, &clients, &bucket);
     let before = results.borrow().len();
     clients.within(world, STUCK_MS, &|_| results.borrow().len() > before + 20);
     clients.is_ending.set(true);
-    clients.within(world, STUCK_MS, &|_| worker.is_finished());
+    clients.within(world, STUCK_MS, &|_| worker.is_finished() && deleter.is_finished());
 
     let (last_job, last_result) = results.borrow().last_key_value().map(|(job, result)| (*job, *result)).unwrap();
+    let inbox_start = deleter.now_or_never().and_then(Result::ok).unwrap_or(Offset::MAX);
     let caught_up = world.local.spawn_local(async move {
-        while !stored.has_finished(last_job).await || stored.group_offset().await <= Some(last_result) {
+        while !stored.has_finished(last_job).await
+            || stored.group_offset().await <= Some(last_result)
+            || manifest(&stored.inbox).await.log_start < inbox_start
+        {
             sleep(Duration::from_millis(50)).await;
         }
     });
@@ -80,10 +89,11 @@ pub fn positions_follow_results(world: &mut World) {
     }
 }
 
-/// Returns a node that knows both topics.
+/// Returns a node that knows all topics.
 async fn prepare(clients: Rc<Clients>, nodes: u32) -> Entrance {
     let settings = [&super::SETTINGS[..], &[("retention.queues", "ack:queue")]].concat();
     clients.create_topic(JOBS.0, 1, nodes, &settings).await;
+    clients.create_topic(INBOX.0, 1, nodes, &super::SETTINGS).await;
     clients.create_topic(RESULTS.0, 1, nodes, &[("remote.storage.enable", "true")]).await;
     let config = QueueConfig { lease_ms: 1_000, attempts_max: 1_000, ..QueueConfig::default() };
     let create = |node: Entrance| async move {
@@ -118,6 +128,21 @@ async fn work(clients: Rc<Clients>, results: Results) {
     }
 }
 
+/// Returns the offset below which it has deleted the jobs.
+async fn work_and_delete(clients: Rc<Clients>, results: Results) -> Offset {
+    let mut start = Offset::ZERO;
+    while !clients.is_ending.get() {
+        sleep(Duration::from_millis(50)).await;
+        let Some(job) = clients.ask(3, |node| produce(node, INBOX, 0)).await else { continue };
+        let Some(result) = clients.ask(3, |node| produce(node, RESULTS, job.get())).await else { continue };
+        results.borrow_mut().insert(job, result);
+        let delete =
+            |node: Entrance| async move { partition(&node, INBOX)?.delete_below(job.saturating_add(1)).await.ok() };
+        start = clients.ask(3, delete).await.unwrap_or(start);
+    }
+    start
+}
+
 async fn commit(node: Entrance, position: Offset) -> Option<()> {
     let commit = GroupCommit { group: "reader".to_owned(), ..GroupCommit::default() };
     let offset = GroupOffset { offset: position.get().cast_signed(), ..GroupOffset::default() };
@@ -126,22 +151,26 @@ async fn commit(node: Entrance, position: Offset) -> Option<()> {
     answers.into_iter().flat_map(|(_, partitions)| partitions).try_for_each(|(_, result)| result.ok())
 }
 
-async fn watch(stored: Stored, results: Results, history: History) {
+async fn watch(stored: Stored, acked: Results, deleted: Results, history: History) {
     loop {
         sleep(Duration::from_millis(1)).await;
         if !std::mem::take(&mut stored.bucket.state().is_changed) {
             continue;
         }
         let jobs = manifest(&stored.jobs).await;
+        let inbox = manifest(&stored.inbox).await;
         let position = stored.group_offset().await;
         let end = manifest(&stored.results).await.catalog.end().unwrap_or_default();
         if position > Some(end) {
             history.object("offsets_wait_for_results", format!("the results end at {end}, before {position:?}"));
         }
-        for (job, result) in results.borrow().iter().filter(|(_, result)| **result >= end) {
-            if is_finished(&jobs, *job) {
-                let text = format!("job {job} is finished, but the results end at {end}, before {result}");
-                history.object("old_jobs_survive_a_restore", text);
+        for (topic, manifest, results) in [(JOBS.0, &jobs, &acked), (INBOX.0, &inbox, &deleted)] {
+            for (job, result) in results.borrow().iter().filter(|(_, result)| **result >= end) {
+                if is_finished(manifest, *job) {
+                    let text =
+                        format!("job {job} of {topic} is finished, but the results end at {end}, before {result}");
+                    history.object("old_jobs_survive_a_restore", text);
+                }
             }
         }
     }
@@ -152,7 +181,7 @@ async fn manifest(folder: &Folder) -> Manifest {
 }
 
 fn is_finished(jobs: &Manifest, job: Offset) -> bool {
-    if job < jobs.log_start {
+    if job < jobs.log_start.max(jobs.catalog.start().unwrap_or_default()) {
         return true;
     }
     let image = QueuesImage::from_bytes(&jobs.queues).unwrap_or_default();

@@ -17,7 +17,9 @@ use tokio::time::Instant;
 
 use super::manifest::DELETIONS_MAX;
 use super::object::{Content, OBJECT_BYTES};
+use super::stored_state::last_manifest;
 use super::{Result, Round};
+use crate::partition::restored;
 
 /// A copy is made anew when it exceeds twice the size of the log by this much.
 const SPARE_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 1 << 20 };
@@ -58,6 +60,7 @@ impl Round<'_> {
             return Ok(false);
         }
         let folder = self.handle.reader.folder()?.of_copy();
+        self.load_stored_state(&folder).await?;
         let mut copy = match known {
             Some(copy) => copy,
             None => self.load_copy(&folder).await?,
@@ -73,12 +76,7 @@ impl Round<'_> {
     }
 
     async fn load_copy(&self, folder: &Folder) -> Result<Copy> {
-        // Before that, a directory may be a bare mount point.
-        folder.bucket().check_writable().await.map_err(TierError::from)?;
-        let mut catalog = match folder.newest_manifest().await {
-            Err(TierError::Damaged { .. }) => Catalog::default(),
-            newest => newest?.unwrap_or_default().catalog,
-        };
+        let mut catalog = last_manifest(folder).await?.catalog;
         let names = folder.names().await?;
         catalog.revision = names.iter().map(|name| name.revision + 1).fold(catalog.revision, u64::max);
         Ok(Copy {
@@ -92,12 +90,12 @@ impl Round<'_> {
         })
     }
 
-    async fn advance(&mut self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
+    async fn advance(&self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
         let (looked_at, local) = (self.handle.clock.instant(), self.local_range());
         if copy.update.is_none() {
             let has_all = copy.catalog.end().unwrap_or(local.start) == local.end;
-            let has_queues = copy.queues == self.given.progress.queues.revision();
-            if has_all && has_queues && copy.log_start == Some(self.handle.reader.log_start()) {
+            let has_queues = copy.queues == self.given.progress.stored.queues_revision();
+            if has_all && has_queues && copy.log_start == Some(self.stored_start(&copy.catalog)) {
                 copy.current_at = Some(looked_at);
                 return self.delete_garbage(copy, folder).await;
             }
@@ -162,16 +160,17 @@ impl Round<'_> {
     }
 
     /// Stores the manifest, and finds the garbage. Returns false if the bucket has lost an object of the copy.
-    async fn end_update(&mut self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
+    async fn end_update(&self, copy: &mut Copy, folder: &Folder) -> Result<bool> {
         let mut unlisted = folder.names().await?;
         if !copy.catalog.spans.iter().all(|span| unlisted.remove(&span.name)) {
             copy.begin_anew();
             return Ok(false);
         }
-        let manifest = self.manifest(folder, copy.catalog.clone()).await?;
+        let manifest = self.manifest(copy.catalog.clone()).await?;
+        let end = restored::records(&manifest).end;
         let log_start = manifest.log_start;
         folder.store_manifest(manifest).await?;
-        self.note_listed(&copy.catalog);
+        self.note_listed(end);
         unlisted.retain(|name| name.term <= self.term.get());
         if !unlisted.is_empty() {
             // A leader that was elected before this manifest arrived continues the earlier one.
@@ -179,7 +178,7 @@ impl Round<'_> {
         }
         copy.garbage = Vec::from_iter(unlisted);
         copy.log_start = Some(log_start);
-        copy.queues = self.given.progress.queues.revision();
+        copy.queues = self.given.progress.stored.queues_revision();
         copy.update = None;
         Ok(true)
     }

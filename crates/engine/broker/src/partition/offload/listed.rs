@@ -12,7 +12,7 @@ pub(in crate::partition) type SharedListed = SharedImage<Listed>;
 /// What this replica has learned as a leader. It stays true when another one leads.
 #[derive(Debug, Default)]
 pub(in crate::partition) struct Listed {
-    /// The end of the objects in the last manifest.
+    /// The offset after the records of the last manifest.
     pub(super) end: Offset,
     /// High watermarks beyond that, each with a time at which it was current.
     awaited: Pending<(Instant, Offset)>,
@@ -20,33 +20,34 @@ pub(in crate::partition) struct Listed {
 }
 
 impl Listed {
-    /// Takes the present offsets of the partition. Deleted records are not waited for.
-    fn observe(&mut self, now: Instant, log_start: Offset, committed: Offset) -> Option<Instant> {
-        let end = self.end.max(log_start);
-        if committed <= end {
+    /// Takes the present high watermark of the partition.
+    fn observe(&mut self, now: Instant, committed: Offset) {
+        if committed <= self.end {
             self.awaited = Pending::default();
             self.until = Some(now);
-            return self.until;
+            return;
         }
-        if let Some((at, _)) = self.awaited.take_ready(|(_, awaited)| *awaited <= end) {
+        if let Some((at, _)) = self.awaited.take_ready(|(_, awaited)| *awaited <= self.end) {
             self.until = Some(at);
         }
         self.awaited.push((now, committed));
-        self.until
     }
 }
 
 impl PartitionHandle {
-    /// Returns the time up to which a restore would have the committed records; `None` unless this replica leads and knows one.
+    /// Returns the time up to which a restore would have the committed records, if this replica has learned one.
     pub(crate) fn listed_until(&self) -> Option<Instant> {
+        self.note_high_watermark();
+        self.listed.lock().until
+    }
+
+    pub(super) fn note_high_watermark(&self) {
         let now = self.clock.instant();
         // A leader that is cut off may have a successor with further records.
-        if !self.leadership().serves_writes || !self.replica().is_in_touch() {
-            return None;
+        if self.leadership().serves_writes && self.replica().is_in_touch() {
+            let committed = *self.reader.committed.borrow();
+            self.listed.lock().observe(now, committed);
         }
-        let committed = *self.reader.committed.borrow();
-        let log_start = self.reader.log_start();
-        self.listed.lock().observe(now, log_start, committed)
     }
 }
 
@@ -62,12 +63,15 @@ mod tests {
         let at = |seconds| began + Duration::from_secs(seconds);
         let offset = |value| Offset::new(value).unwrap();
         let mut listed = Listed::default();
-        assert_eq!(listed.observe(at(0), offset(0), offset(10)), None);
-        assert_eq!(listed.observe(at(1), offset(0), offset(20)), None);
-        listed.end = offset(19);
-        assert_eq!(listed.observe(at(2), offset(0), offset(30)), Some(at(0)));
-        listed.end = offset(30);
-        assert_eq!(listed.observe(at(3), offset(0), offset(40)), Some(at(2)));
-        assert_eq!(listed.observe(at(4), offset(40), offset(40)), Some(at(4)), "the rest is deleted");
+        let mut observe = |seconds, end, committed| {
+            listed.end = offset(end);
+            listed.observe(at(seconds), offset(committed));
+            listed.until
+        };
+        assert_eq!(observe(0, 0, 10), None);
+        assert_eq!(observe(1, 0, 20), None);
+        assert_eq!(observe(2, 19, 30), Some(at(0)));
+        assert_eq!(observe(3, 30, 40), Some(at(2)));
+        assert_eq!(observe(4, 40, 40), Some(at(4)));
     }
 }

@@ -8,6 +8,7 @@ use highwater_types::{LogIndex, Offset, Term};
 use tokio::time::Instant;
 
 use super::{Progress, Result, Round};
+use crate::partition::restored;
 
 /// The most objects that one round deletes, so that uploads do not wait long.
 pub(super) const DELETIONS_MAX: usize = 64;
@@ -69,39 +70,40 @@ impl Round<'_> {
     }
 
     pub(super) async fn store_manifest(&mut self, folder: &Folder) -> Result<()> {
+        self.load_stored_state(folder).await?;
         let now = Written {
             term: self.term,
             at: self.handle.clock.instant(),
             objects: self.catalog.spans.iter().map(|span| span.name).collect(),
-            queues: self.given.progress.queues.revision(),
-            log_start: self.handle.reader.log_start(),
+            queues: self.given.progress.stored.queues_revision(),
+            log_start: self.stored_start(&self.catalog),
         };
         let last = self.given.progress.manifest.as_ref().filter(|last| last.term == now.term);
         let may_wait = |last: &Written| last.log_start == now.log_start || !self.is_due(folder, Some(last.at));
         if last.is_some_and(|last| last.objects == now.objects && last.queues == now.queues && may_wait(last)) {
             return Ok(());
         }
-        let manifest = self.manifest(folder, Catalog::clone(&self.catalog)).await?;
+        let manifest = self.manifest(Catalog::clone(&self.catalog)).await?;
+        let end = restored::records(&manifest).end;
         let transactions = self.handle.reader.transactions.lock().to_bytes().unwrap_or_default();
         folder.store_manifest(Manifest { transactions, ..manifest }).await?;
         self.given.progress.manifest = Some(now);
         // A restore uses the copy of a compacted partition, even if that still has tiered objects.
         if !self.given.settings.is_copied() {
-            self.note_listed(&self.catalog);
+            self.note_listed(end);
         }
         Ok(())
     }
 
-    pub(super) fn note_listed(&self, catalog: &Catalog) {
-        self.handle.listed.lock().end = catalog.end().unwrap_or_default();
+    pub(super) fn note_listed(&self, end: Offset) {
+        self.handle.listed.lock().end = end;
     }
 
     /// Returns the state of the partition with these objects, and without its transactions.
-    pub(super) async fn manifest(&mut self, folder: &Folder, catalog: Catalog) -> Result<Manifest> {
-        let queues = self.queues_to_store(folder).await?;
-        let reader = &self.handle.reader;
-        let log_start = reader.log_start();
-        let committed = *reader.committed.borrow();
+    pub(super) async fn manifest(&self, catalog: Catalog) -> Result<Manifest> {
+        let queues = self.stored_queues().await?;
+        let log_start = self.stored_start(&catalog);
+        let committed = *self.handle.reader.committed.borrow();
         Ok(Manifest {
             term: self.term.get(),
             taken: self.handle.clock.now(),

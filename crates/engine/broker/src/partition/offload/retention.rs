@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use highwater_metadata::TopicSettings;
 use highwater_storage::log::{SealedSegment, segments_to_drop};
-use highwater_storage::{Boundary, RetentionPolicy};
+use highwater_storage::{Boundary, Log, RetentionPolicy};
 use highwater_tier::{Span, Step, Tier, TierError};
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::{GARBAGE_MAX, Result, Round};
 use crate::partition::PartitionHandle;
@@ -36,20 +36,24 @@ impl PartitionHandle {
         matches!(checked, Ok(Ok(())))
     }
 
-    /// Returns the end of the segments that are deleted, or that the bucket has and the disk need not keep.
+    /// Returns the end of the segments that the disk need not keep. Even deleted ones wait until the leader has uploaded
+    /// them, or let them expire.
     pub(in crate::partition) fn end_of_local_retention(
         &self,
         settings: &TopicSettings,
         trusts_uploads: bool,
     ) -> Option<Boundary> {
-        let (catalog, committed) = (self.reader.catalog(), *self.reader.committed.borrow());
+        let catalog = self.reader.catalog();
+        let committed = *self.reader.committed.borrow();
         let uploaded =
             if is_planted(Bug::OnlyCopyDeleted) && catalog.pending.is_some() { Some(committed) } else { catalog.end() };
-        let uploaded = uploaded.filter(|_| trusts_uploads);
-        let by_upload = uploaded.and_then(|end| self.local_boundary(settings, end.min(committed)));
-        // Finished messages are deleted only when the bucket has their acks, but need not wait for that on the disk.
-        let finished = self.queues.done_below(&settings.retention_queues()).min(uploaded).unwrap_or_default();
-        let unneeded_below = self.reader.deleted_below.get().max(finished).min(committed);
+        let mut by_upload = None;
+        if trusts_uploads && let Some(end) = uploaded {
+            by_upload = self.local_boundary(settings, end.min(committed));
+        }
+        let deleted_below = self.reader.deleted_below.get().min(committed);
+        let awaited_from = if settings.uploads_history() { catalog.awaited_from() } else { Offset::MAX };
+        let unneeded_below = deleted_below.min(awaited_from);
         let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), unneeded_below);
         by_upload.into_iter().chain(by_deletion).max_by_key(|boundary| boundary.id)
     }
@@ -66,7 +70,7 @@ impl PartitionHandle {
 }
 
 impl Round<'_> {
-    /// Moves the first offset, and makes garbage of the objects before it. Returns whether the catalog has changed.
+    /// Moves the first offset, and makes garbage of the objects that no restore needs. Returns whether the catalog has changed.
     pub(super) async fn expire(&mut self) -> Result<bool> {
         if !self.given.may_delete {
             return Ok(false);
@@ -77,8 +81,9 @@ impl Round<'_> {
         if let Some(start) = start.filter(|start| *start > reader.log_start()) {
             self.handle.delete_below(start).await?;
         }
-        let below = if is_disabled { Offset::MAX } else { reader.deleted_below.get() };
+        let below = if is_disabled { Offset::MAX } else { self.end_of_unneeded().await? };
         let step = match self.catalog.spans.first() {
+            None if settings.uploads_history() && self.catalog.awaited_from() < below => Step::Expire { below },
             _ if self.catalog.garbage.len() >= GARBAGE_MAX => return Ok(false),
             Some(first) if first.end <= below => Step::Expire { below },
             Some(page) if page.is_page() => Step::Unfold { spans: reader.folder()?.unfold(page).await? },
@@ -91,11 +96,30 @@ impl Round<'_> {
         self.commit(step).await.map(|()| true)
     }
 
-    /// Applies the topic's retention to the objects and then to the segments behind them, counting each record once.
     async fn end_of_retention(&self) -> Result<Option<Offset>> {
+        let settings = self.given.settings;
+        let history = self.history_from(self.handle.reader.log_start()).await?;
+        let end_by = |policy: &RetentionPolicy, below: Offset| history.end_by(policy, below);
+        let queues = settings.retention_queues();
+        let is_stream = settings.stream_name().is_some();
+        Ok(self.handle.end_of_retention(total_retention(settings), &queues, is_stream, end_by, |end| *end).await)
+    }
+
+    /// Returns the end of the deleted records that no restore needs, or that are beyond the topic's limits.
+    async fn end_of_unneeded(&self) -> Result<Offset> {
+        let stored_start = self.stored_start(&self.catalog);
+        let log_start = self.handle.reader.log_start();
+        if stored_start >= log_start {
+            return Ok(stored_start);
+        }
+        let limits = self.handle.strict_limits(self.given.settings);
+        let by_limits = self.history_from(stored_start).await?.end_by(&limits, log_start);
+        Ok(by_limits.unwrap_or_default().max(stored_start))
+    }
+
+    async fn history_from(&self, start: Offset) -> Result<History<'_>> {
         let reader = &self.handle.reader;
-        let now = self.handle.clock.trusted();
-        let (start, committed) = (reader.log_start(), *reader.committed.borrow());
+        let committed = *reader.committed.borrow();
         let as_segment = |span: &Span| SealedSegment {
             bytes: span.bytes,
             next_offset: span.end,
@@ -106,16 +130,24 @@ impl Round<'_> {
         let objects: Vec<_> = self.catalog.spans.iter().filter(|span| span.end > start).map(as_segment).collect();
         let waiting = OffsetRange::new(self.catalog.end().unwrap_or_default().max(start), committed);
         let bytes = objects.iter().map(|object| object.bytes).sum::<u64>() + reader.bytes_within(waiting).await?;
-        let end_by = |policy: &RetentionPolicy, below: Offset| {
-            let (expired, kept) = objects.split_at(segments_to_drop(policy, &objects, bytes, now, below));
-            let local = kept.is_empty().then(|| reader.log.retention_boundary(policy, now, below)).flatten();
-            expired.last().map(|object| object.next_offset).max(local.map(|boundary| boundary.next_offset))
-        };
-        let (policy, queues) = (total_retention(self.given.settings), self.given.settings.retention_queues());
-        let is_stream = self.given.settings.stream_name().is_some();
-        // A topic without uploads promises no restore.
-        let uploads = self.given.settings.tiering().is_some_and(|tiering| tiering.uploads);
-        let stored = uploads.then_some(&self.given.progress.queues);
-        Ok(self.handle.end_of_retention(policy, &queues, is_stream, stored, end_by, |end| *end).await)
+        Ok(History { objects, log: &reader.log, bytes, now: self.handle.clock.trusted() })
+    }
+}
+
+/// The objects of a partition from some offset on, and the segments behind them. Each record counts once.
+struct History<'a> {
+    objects: Vec<SealedSegment>,
+    log: &'a Log,
+    bytes: u64,
+    now: Timestamp,
+}
+
+impl History<'_> {
+    /// Returns the last end of an object or a segment, up to an offset, before which a policy keeps nothing.
+    fn end_by(&self, policy: &RetentionPolicy, below: Offset) -> Option<Offset> {
+        let count = segments_to_drop(policy, &self.objects, self.bytes, self.now, below);
+        let (expired, kept) = self.objects.split_at(count);
+        let local = if kept.is_empty() { self.log.retention_boundary(policy, self.now, below) } else { None };
+        expired.last().map(|object| object.next_offset).max(local.map(|boundary| boundary.next_offset))
     }
 }

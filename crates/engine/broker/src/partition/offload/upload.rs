@@ -4,7 +4,7 @@ use highwater_tier::{Folder, Name, Span, Step, TierError};
 use highwater_types::{Offset, OffsetRange};
 
 use super::object::{Content, OBJECT_BYTES};
-use super::{GARBAGE_MAX, Result, Round};
+use super::{GARBAGE_MAX, OffloadError, Result, Round};
 use crate::partition::{DeleteError, Reader};
 
 /// The size of all objects that a node uploads at a time.
@@ -13,11 +13,11 @@ pub(crate) const UPLOADS_BYTES_MAX: usize = 2 * OBJECT_BYTES as usize;
 impl Round<'_> {
     /// Uploads a page or an object if one is due, and returns whether more waits.
     pub(super) async fn upload(&mut self) -> Result<bool> {
-        let is_wanted = self.given.settings.tiering().is_some_and(|tiering| tiering.uploads);
-        if !is_wanted || self.catalog.garbage.len() >= 2 * GARBAGE_MAX {
+        if !self.given.settings.uploads_history() || self.catalog.garbage.len() >= 2 * GARBAGE_MAX {
             return Ok(false);
         }
         let folder = self.handle.reader.folder()?;
+        self.load_stored_state(&folder).await?;
         if let Some(spans) = self.catalog.next_page().map(<[Span]>::to_vec) {
             let page = folder.upload_page(self.begin(&folder).await?, &spans).await?;
             self.commit(Step::Add { span: page, metadata: None }).await?;
@@ -26,8 +26,13 @@ impl Round<'_> {
         let Some((range, bytes)) = self.due(&folder).await? else { return Ok(false) };
         let _memory = self.given.memory.acquire_many(bytes).await;
         let (name, now) = (self.begin(&folder).await?, self.handle.clock.now());
-        let built = self.handle.reader.object_of(range, Content::All, now).await?;
-        let span = folder.upload(name, built.object, now).await?;
+        let built = self.handle.reader.object_of(range, Content::All, now).await;
+        let log_start = self.handle.reader.log_start();
+        if range.start < log_start && built.as_ref().is_err_and(OffloadError::is_damage_on_disk) {
+            // Deleting the damaged records is the operator's way to let the uploads go on.
+            self.commit(Step::Expire { below: log_start }).await?;
+        }
+        let span = folder.upload(name, built?.object, now).await?;
         self.commit(Step::Add { span, metadata: self.given.metadata }).await?;
         if span.end >= range.end {
             self.given.progress.uploaded_at = Some(looked_at);
@@ -47,7 +52,8 @@ impl Round<'_> {
     async fn due(&mut self, folder: &Folder) -> Result<Option<(OffsetRange, u32)>> {
         let reader = &self.handle.reader;
         let end = reader.end_for_upload();
-        let range = OffsetRange::new(self.catalog.end().unwrap_or_default().max(reader.log_start()), end);
+        // Deleted records are uploaded too, because they may be the result of an older job that a restore no longer has.
+        let range = OffsetRange::new(self.catalog.end().unwrap_or_default().max(self.stored_start(&self.catalog)), end);
         if range.is_empty() {
             self.given.progress.uploaded_at = Some(self.handle.clock.instant());
             return Ok(None);
@@ -65,7 +71,10 @@ impl Reader {
     /// An object knows the outcome of each batch, and a restore should not end inside a transaction.
     pub(super) fn end_for_upload(&self) -> Offset {
         let committed = *self.committed.borrow();
-        self.start_at_end(committed).min(self.last_stable())
+        let local_start = self.log.state().log_start;
+        let table = self.transactions.lock();
+        // Retention does not wait for transactions.
+        table.start_at_end(committed).min(table.last_stable(committed)).max(local_start)
     }
 
     pub(super) async fn bytes_within(&self, range: OffsetRange) -> Result<u64> {

@@ -72,7 +72,7 @@ impl Tiered {
 
     async fn round(&mut self) -> Result<bool, OffloadError> {
         let (memory, metadata) = (&Semaphore::new(UPLOADS_BYTES_MAX), Some(LogIndex::new(self.metadata)));
-        let uploaded_until = UploadedUntil(self.run.handle.listed_until().filter(|_| !self.others_lag));
+        let uploaded_until = UploadedUntil(if self.others_lag { None } else { self.run.handle.listed_until() });
         self.run
             .handle
             .offload(Offload {
@@ -90,7 +90,7 @@ impl Tiered {
     async fn settle(&mut self) {
         self.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
         until_applied(&self.run.handle).await;
-        // Retention may change the queues, whose snapshot is taken in the next round and stored in the one after that.
+        // Retention may change the state, whose snapshot is taken in the next round and stored in the one after that.
         for _ in 0..3 {
             while self.round().await.unwrap() {}
         }
@@ -148,8 +148,8 @@ async fn a_history_in_pages_is_read_by_offset_and_time_and_a_restart_reads_none_
         tiered.run.rig.clock.advance(24 * HOUR);
         assert_eq!(
             tiered.requests(),
-            [gets + 1, puts + 1, lists + 1, deletes + 1],
-            "one manifest, and nothing while idle"
+            [gets + 2, puts + 1, lists + 2, deletes + 1],
+            "one manifest is read and one is stored, and nothing while idle"
         );
     }
     tiered.run.write("key=value", None).await.unwrap();

@@ -37,6 +37,13 @@ impl Tiered {
         acked
     }
 
+    /// Returns the offsets of the records that a restore would have.
+    async fn restored(&self) -> [u64; 2] {
+        let manifest = self.run.handle.reader.folder().unwrap().newest_manifest().await.unwrap().unwrap();
+        let records = restored::records(&manifest);
+        [records.start, records.end].map(Offset::get)
+    }
+
     /// Returns the first message that a restore would deliver.
     async fn stored_start(&self) -> u64 {
         let manifest = self.run.handle.reader.folder().unwrap().newest_manifest().await.unwrap().unwrap();
@@ -110,14 +117,19 @@ async fn acks_free_the_disk_at_once_but_the_bucket_only_after_the_uploads_of_the
     tiered.others_lag = true;
     tiered.work_off(BACKLOG).await;
     tiered.fill(1, HOUR).await;
-    assert_eq!((tiered.marks(), tiered.stored_start().await), ([0, BACKLOG, BACKLOG + 1], 5));
+    assert_eq!(tiered.run.handle.reader.log.state().log_start, offset(BACKLOG));
+    assert_eq!((tiered.restored().await[0], tiered.stored_start().await), (0, 5));
 
     let mut tiered = Tiered { others_lag: true, ..tiered.restart().await };
     tiered.fill(1, HOUR).await;
-    assert_eq!((tiered.marks()[0], tiered.stored_start().await), (0, 5), "a new leader keeps the stored state");
+    assert_eq!(
+        (tiered.restored().await[0], tiered.stored_start().await),
+        (0, 5),
+        "a new leader keeps the stored state"
+    );
     tiered.others_lag = false;
     tiered.settle().await;
-    assert_eq!((tiered.marks()[0], tiered.stored_start().await), (BACKLOG, BACKLOG));
+    assert_eq!((tiered.restored().await[0], tiered.stored_start().await), (BACKLOG, BACKLOG));
 }
 
 #[tokio::test]
@@ -130,13 +142,90 @@ async fn acks_that_the_bucket_cannot_get_free_a_full_disk_only_if_uploads_are_tu
     tiered.work_off(BACKLOG + 1).await;
     tiered.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
     tiered.run.handle.disk_gate.observe(DiskSpace { free_bytes: 0, ..ROOM });
-    for (settings, start) in [("", 0), ("remote.log.copy.disable=true", BACKLOG + 1)] {
+    for (settings, start) in [("", BACKLOG), ("remote.log.copy.disable=true", BACKLOG + 1)] {
         tiered.set(settings);
         assert!(tiered.round().await.is_err());
         tiered.run.partition.apply_settings(&tiered.settings).await.unwrap();
-        assert_eq!(tiered.marks()[0], start);
+        assert_eq!(tiered.run.handle.reader.log.state().log_start, offset(start));
     }
-    assert_eq!(tiered.marks()[1], BACKLOG + 1, "the records have left the disk");
+}
+
+#[tokio::test]
+async fn a_deletion_reaches_the_bucket_only_after_the_uploads_of_the_other_partitions() {
+    let mut tiered = Tiered::new("local.retention.bytes=-2").await;
+    tiered.fill(2, HOUR).await;
+    tiered.others_lag = true;
+    tiered.run.write("key=value", None).await.unwrap();
+    tiered.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
+    tiered.run.handle.delete_below(offset(3)).await.unwrap();
+    tiered.run.partition.apply_settings(&tiered.settings).await.unwrap();
+    assert_eq!(tiered.run.handle.reader.log.state().log_start, offset(2), "the last record waits for its upload");
+    tiered.settle().await;
+    assert_eq!((tiered.marks(), tiered.restored().await), ([3; 3], [0, 3]));
+    assert_eq!(tiered.run.handle.reader.log.state().log_start, offset(3));
+
+    let mut tiered = Tiered { others_lag: true, ..tiered.restart().await };
+    tiered.fill(1, HOUR).await;
+    assert_eq!((tiered.restored().await, tiered.objects().await.len()), ([0, 4], 4), "a new leader waits too");
+    tiered.others_lag = false;
+    tiered.settle().await;
+    assert_eq!((tiered.restored().await, tiered.objects().await.len()), ([3, 4], 1));
+}
+
+#[tokio::test]
+async fn deleted_records_leave_the_disk_although_their_objects_are_gone_already() {
+    let mut tiered = Tiered::new("local.retention.bytes=-2").await;
+    tiered.fill(2, HOUR).await;
+    tiered.run.handle.delete_below(offset(2)).await.unwrap();
+    while !tiered.objects().await.is_empty() {
+        tiered.round().await.unwrap();
+    }
+    let mut tiered = tiered.restart().await;
+    tiered.settle().await;
+    assert_eq!((tiered.run.handle.reader.log.state().log_start, tiered.objects().await), (offset(2), vec![]));
+}
+
+#[tokio::test]
+async fn limits_free_the_bucket_without_waiting_for_other_partitions() {
+    for limit in ["retention.bytes=1", "retention.ms=5400000"] {
+        let mut tiered = Tiered { others_lag: true, ..Tiered::new(limit).await };
+        tiered.fill(3, 2 * HOUR).await;
+        assert_eq!((tiered.restored().await, tiered.objects().await.len()), ([2, 3], 1), "{limit}");
+    }
+}
+
+#[tokio::test]
+async fn limits_free_the_disk_while_the_bucket_fails_and_leave_no_gap_in_it() {
+    let mut tiered = Tiered::new("local.retention.ms=-2 retention.ms=5400000").await;
+    tiered.fill(1, 2 * HOUR).await;
+    let bucket = tiered.bucket.clone();
+    let refusing = Bucket::on(Arc::new(InMemory::new()), highwater_bucket::BucketOptions::default());
+    let mut tiered = tiered.restart_on(Tier::new(refusing, 1 << 20)).await;
+    tiered.run.write("key=value", None).await.unwrap();
+    tiered.run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
+    tiered.run.rig.clock.advance(2 * HOUR);
+    assert!(tiered.round().await.is_err());
+    tiered.run.partition.apply_settings(&tiered.settings).await.unwrap();
+    assert_eq!(tiered.run.handle.reader.log.state().log_start, offset(2));
+
+    let mut tiered = Tiered { others_lag: true, ..tiered.restart_on(Tier::new(bucket, 1 << 20)).await };
+    tiered.fill(1, HOUR).await;
+    assert_eq!((tiered.restored().await, tiered.objects().await.len()), ([2, 3], 1));
+}
+
+#[tokio::test]
+async fn a_deleted_record_of_an_open_transaction_is_uploaded_with_its_outcome() {
+    let mut tiered = Tiered { others_lag: true, ..Tiered::new("").await };
+    let open = transaction(1, 1);
+    tiered.run.write("key=value", Some(&open)).await.unwrap();
+    tiered.run.handle.delete_below(offset(1)).await.unwrap();
+    tiered.settle().await;
+    assert_eq!(tiered.restored().await, [0, 0]);
+    tiered.run.handle.end_transaction(&open, false).await.unwrap();
+    tiered.settle().await;
+    let reader = &tiered.run.handle.reader;
+    let stored = reader.folder().unwrap().read(&reader.catalog(), OffsetRange::new(offset(0), offset(1)), 1).await;
+    assert_eq!(stored.unwrap()[0].aborted_from, Some(offset(0)));
 }
 
 #[tokio::test]
