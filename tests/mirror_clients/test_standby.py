@@ -96,6 +96,11 @@ def catch_up(mirror):
     until("the standby has caught up", has_all)
 
 
+def pause(mirror, topic):
+    mirror.run("pause", topic)
+    until("the pause has begun", lambda: mirror.topic(topic)["lag_ms"] > 2_000)
+
+
 def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the_repetition(start):
     source, mirror = start(1), Mirror(start(1), "moved")
     jobs = Amqp(source, "moved")
@@ -109,8 +114,7 @@ def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the
         queue.send("job")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
     catch_up(mirror)
-    mirror.run("pause", "failed")
-    until("the pause has begun", lambda: mirror.topic("failed")["lag_ms"] > 2_000)
+    pause(mirror, "failed")
     jobs.channel.basic_reject(until("the job", jobs.take)[1], requeue=False)
     jobs.channel.tx_commit()
     mirror.problem("waits for topic 'failed'")
@@ -137,8 +141,7 @@ def test_a_position_waits_for_the_results_that_were_written_before_it(start):
     for offset, result in enumerate("AB", 1):
         catch_up(mirror)
         if result == "B":
-            mirror.run("pause", "output")
-            until("the pause has begun", lambda: mirror.topic("output")["lag_ms"] > 2_000)
+            pause(mirror, "output")
         there.write("output", result)
         there.commit("input", "input", offset)
     # The definitions are read before the positions, so a whole round lies between these two.
@@ -149,6 +152,27 @@ def test_a_position_waits_for_the_results_that_were_written_before_it(start):
     mirror.run("failover", "--yes")
     assert mirror.copy.values("output") == ["A"]
     assert mirror.copy.offsets("input") == [1]
+
+
+def test_a_job_stays_if_its_result_was_processed_and_deleted_before_it_was_copied(start):
+    source, mirror = start(1), Mirror(start(1), "chain")
+    first, second, third = (Stream(source, name) for name in ("first", "second", "third"))
+    for stream in (first, second, third):
+        stream.declare()
+    first.send("job")
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    for jobs, results in ((first, second), (second, third)):
+        pause(mirror, results.name)
+        job, entry = until("the job", jobs.take)
+        results.send(job)
+        assert jobs.redis.xdel(jobs.name, entry) == 1
+        mirror.problem(f"waits for topic '{second.name}'")
+    mirror.run("resume", second.name)
+    mirror.problem(f"waits for topic '{third.name}'")
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    assert Stream(mirror.nodes, "first").redis.xlen(first.name) == 1
 
 
 def test_a_message_that_the_source_has_taken_back_is_a_repetition_after_a_planned_switch(start):

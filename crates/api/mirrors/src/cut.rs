@@ -4,16 +4,24 @@
 //! or an ack that publishes. So the ends that all its partitions have after an outcome was read cover what that has caused,
 //! and nobody has to know where it went.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_metadata::mirror::{Mirror, Mirrored};
-use highwater_metadata::{MetadataImage, is_internal};
+use highwater_metadata::{MetadataImage, TopicSettings, is_internal};
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicId, TopicName};
 
 use crate::link::Link;
 use crate::survey::Selection;
 use crate::{Bound, Layout, MirrorService, SourceResult, Trouble};
+
+/// The most times that a cut is repeated for records that clients have deleted. Busy workers do that in every round.
+const REPETITIONS_MAX: usize = 8;
+
+/// Returns whether the source removes finished records only in whole segments, so that a copy seldom misses some.
+pub(crate) fn is_freed_by_queues(source: &TopicSettings) -> bool {
+    source.frees_records() && source.stream_name().is_none()
+}
 
 /// The ends of the source's partitions at some time after the creation of this value.
 #[derive(Default)]
@@ -22,6 +30,32 @@ pub(crate) struct Cut {
     awaited: Option<Vec<Awaited>>,
     /// True if it leaves out the topics whose names belong to older copies, which may be waiting for it to be deleted.
     skips_successors: bool,
+    repetitions: Repetitions,
+}
+
+/// Follows a job through partitions whose clients delete each record before it is copied. The record that it has caused in
+/// the next one is covered by the next cut, so there is one more for each such partition.
+#[derive(Default)]
+struct Repetitions {
+    count: usize,
+    partitions: BTreeSet<(TopicName, u32)>,
+    /// True if the present cut has passed deleted records.
+    has_passed: bool,
+}
+
+impl Repetitions {
+    fn note_deleted(&mut self, awaited: &Awaited) {
+        self.has_passed = true;
+        self.partitions.insert((awaited.topic.clone(), awaited.partition));
+    }
+
+    /// Notes that all copies have reached the present cut, and returns whether another one has to follow.
+    fn is_another_needed(&mut self) -> bool {
+        let has_passed = std::mem::take(&mut self.has_passed);
+        let is_needed = has_passed && self.count < self.partitions.len().min(REPETITIONS_MAX);
+        self.count += usize::from(is_needed);
+        is_needed
+    }
 }
 
 struct Awaited {
@@ -39,6 +73,8 @@ enum Standing {
     Reached,
     /// The source may have freed a message before it was copied, because it had moved on beyond the cut.
     Overtaken,
+    /// It is reached, but a client has deleted a record before it was copied.
+    PassedDeleted,
 }
 
 impl Awaited {
@@ -46,7 +82,7 @@ impl Awaited {
         image.topic(&self.topic)?.mirrored.as_deref().filter(|copy| copy.source_id == self.source_id)
     }
 
-    fn standing(&self, now: &v1::MirroredPartition) -> Standing {
+    fn standing(&self, now: &v1::MirroredPartition, is_freed_by_queues: impl Fn() -> bool) -> Standing {
         let Some(end) = self.end else { return Standing::Behind };
         let has_all = |copy: &v1::MirroredPartition| copy.copied >= Some(end.get()) && !copy.lacks_saved_messages;
         if end == Offset::ZERO || has_all(&self.before) {
@@ -57,10 +93,13 @@ impl Awaited {
         }
         // Each leader counts only its own skips.
         let has_new_leader = self.before.term != 0 && self.before.term != now.term;
-        if has_new_leader || self.before.skips != now.skips || self.before.lacks_saved_messages {
+        if has_new_leader || self.before.lacks_saved_messages {
             return Standing::Overtaken;
         }
-        Standing::Reached
+        if self.before.skips == now.skips {
+            return Standing::Reached;
+        }
+        if is_freed_by_queues() { Standing::Overtaken } else { Standing::PassedDeleted }
     }
 }
 
@@ -80,8 +119,8 @@ impl Copies {
 }
 
 impl Cut {
-    pub(crate) const fn before_deleting() -> Self {
-        Self { awaited: None, skips_successors: true }
+    pub(crate) fn before_deleting() -> Self {
+        Self { skips_successors: true, ..Self::default() }
     }
 
     /// Returns whether all records up to the cut are here. It does not wait for them, and can be repeated after a failure.
@@ -104,13 +143,21 @@ impl Cut {
             awaited.retain(|it| it.copy(&image).is_some() || image.topic(&it.topic).is_none());
         }
         let read = read_ends(&link, &layout, &mut awaited).await;
-        let standing = |it: &Awaited| it.standing(&copies.of(it, &image));
-        if awaited.iter().any(|it| standing(it) == Standing::Overtaken) {
-            // The next call begins a later cut.
+        let mut behind = Vec::new();
+        for one in awaited {
+            let is_freed = || one.copy(&image).is_some_and(|copy| is_freed_by_queues(&copy.source_settings()));
+            match one.standing(&copies.of(&one, &image), is_freed) {
+                Standing::Behind => behind.push(one),
+                Standing::Reached => {}
+                Standing::PassedDeleted => self.repetitions.note_deleted(&one),
+                // The next call begins a later cut.
+                Standing::Overtaken => return Ok(false),
+            }
+        }
+        if behind.is_empty() && self.repetitions.is_another_needed() {
             return Ok(false);
         }
-        awaited.retain(|it| standing(it) == Standing::Behind);
-        let awaited = self.awaited.insert(awaited);
+        let awaited = self.awaited.insert(behind);
         read?;
         if let Some(stuck) = awaited.iter().find(|it| !it.copy(&image).is_some_and(|copy| copy.stage.copies())) {
             return Err(Trouble::Local.with(format!(
@@ -188,7 +235,24 @@ mod tests {
             (v1::MirroredPartition { skips: 1, ..after }, Standing::Overtaken),
             (v1::MirroredPartition { term: 2, ..after }, Standing::Overtaken),
         ] {
-            assert_eq!(awaited.standing(&now), standing, "{now:?}");
+            assert_eq!(awaited.standing(&now, || true), standing, "{now:?}");
+        }
+        assert_eq!(awaited.standing(&v1::MirroredPartition { skips: 1, ..after }, || false), Standing::PassedDeleted);
+    }
+
+    #[test]
+    fn workers_that_always_delete_their_jobs_repeat_a_cut_once_for_each_stream() {
+        for (streams, expected) in [(0, 0), (1, 1), (3, 3), (100, REPETITIONS_MAX)] {
+            let mut repetitions = Repetitions::default();
+            let is_repeated = |_: &usize| {
+                for partition in 0..streams {
+                    let topic = TopicName::new("jobs").unwrap();
+                    let before = v1::MirroredPartition::default();
+                    repetitions.note_deleted(&Awaited { topic, source_id: None, partition, end: None, before });
+                }
+                repetitions.is_another_needed()
+            };
+            assert_eq!((0..1_000).take_while(is_repeated).count(), expected);
         }
     }
 }

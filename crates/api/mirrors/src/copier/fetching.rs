@@ -12,7 +12,7 @@ use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::partition::{Step, store};
-use super::{Copier, Key, Progress, TICK};
+use super::{Copier, Key, TICK};
 use crate::link::Link;
 use crate::translate::{Cursor, Rules, Stop, Translated, translate};
 use crate::uptime::Uptime;
@@ -245,8 +245,9 @@ impl Copier {
             Err(stop) => return self.stop(key, stop),
         };
         part.step = Step::Busy;
-        if is_standby && has_removed && part.terms.is_freed_by_queues {
-            self.note(key.0, Progress::note_skip);
+        let terms = part.terms;
+        if is_standby && has_removed && terms.is_removed_after_use {
+            self.note(key.0, |progress| progress.note_skip(terms.is_freed_by_queues));
         }
         let proof = proof.map(|proof| (proof, self.service.state().mirrors.link(&self.mirror)));
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::Copier;
 use super::identity::Identity;
 use super::queues::Held;
+use crate::cut::is_freed_by_queues;
 use crate::translate::{Cursor, Rules};
 use crate::uptime::Uptime;
 use crate::{MirrorService, Place, SourceResult, Trouble};
@@ -61,7 +62,9 @@ pub(super) struct Terms {
     pub(super) rules: Rules,
     /// True if the source deletes only records that its clients have finished, so that a copy need not have them.
     pub(super) may_skip: bool,
-    /// True if the source frees the records of messages that have left its queues, perhaps for other ones.
+    /// True if a record that the source has removed may have caused others, which a standby needs in its place.
+    pub(super) is_removed_after_use: bool,
+    /// True if the source frees the records of messages that have left its queues, and saves the unfinished ones among them.
     pub(super) is_freed_by_queues: bool,
     /// False if the copy has a retention of its own.
     pub(super) follows_start: bool,
@@ -125,7 +128,8 @@ impl Terms {
                 skips_unusable: false,
             },
             may_skip: source.frees_records() || (is_unlimited && (is_purged || is_only_compacted)),
-            is_freed_by_queues: source.frees_records() && source.stream_name().is_none(),
+            is_removed_after_use: source.frees_records() || (is_unlimited && is_purged),
+            is_freed_by_queues: is_freed_by_queues(&source),
             follows_start: retention(&source) == retention(&topic.settings),
             tombstone_ms: source.compaction().map(|policy| policy.tombstone_ms),
         }

@@ -25,7 +25,7 @@ pub(crate) struct Progress {
     queues_trouble: Option<(Uptime, SourceError)>,
     /// The same for the records for which those wait.
     cut_trouble: Option<(Uptime, SourceError)>,
-    /// On a standby: how often this leader has passed records that the queues of the source had freed.
+    /// On a standby: how often this leader has passed records that the source had removed after their use.
     pub(crate) skips: u64,
     /// True until the unfinished ones among them are here, which the source has saved in the state of its queues.
     pub(crate) lacks_saved_messages: bool,
@@ -62,9 +62,9 @@ impl Progress {
         note(&mut self.cut_trouble, now, failure);
     }
 
-    pub(super) fn note_skip(&mut self) {
+    pub(super) fn note_skip(&mut self, may_be_saved: bool) {
         self.skips += 1;
-        self.lacks_saved_messages = true;
+        self.lacks_saved_messages |= may_be_saved;
     }
 
     pub(crate) fn troubles(&self) -> impl Iterator<Item = &(Uptime, SourceError)> {

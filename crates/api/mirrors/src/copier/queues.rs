@@ -1,6 +1,6 @@
 //! Keeps the queues of a standby's partitions like those of the source.
 //!
-//! Invariant: a state of the queues is adopted only when the records that it has caused are here; see [`Cut`].
+//! Invariant: a state of the queues, or a later first offset, is adopted only when the records that it has caused are here; see [`Cut`].
 
 use std::time::Duration;
 
@@ -128,8 +128,11 @@ impl Copier {
         // A promotion waits until the queues count as current, and so until the workers of the source have stopped.
         let is_current = part.stage != Stage::Promoting || now >= part.queues_changed_at + QUIET_TIME;
         // A message that is not copied yet may leave its queue, and be freed, before it is.
-        let may_miss = part.terms.is_freed_by_queues && part.handle.watermarks().committed < state.end;
-        let waits = (state.image.is_some() || may_miss) && !is_planted(Bug::OutcomeBeforeItsRecords);
+        let marks = part.handle.watermarks();
+        let may_miss = part.terms.is_removed_after_use && marks.committed < state.end;
+        // A worker may finish a job by deleting its record.
+        let deletes = part.terms.follows_start && marks.log_start < state.log_start;
+        let waits = (state.image.is_some() || may_miss || deletes) && !is_planted(Bug::OutcomeBeforeItsRecords);
         let waits_for = if waits { Wait::NextCut } else { Wait::Nothing };
         part.held = Some(Held { state, current_at: is_current.then_some(at), waits_for });
         if unsaved_skips.is_some() || part.revision.is_none() {

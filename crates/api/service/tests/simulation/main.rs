@@ -258,6 +258,12 @@ fn a_standby_behind_a_slow_link_loses_no_old_job() {
     run_seeds(THREE, mirror::moves::failed_over, 2);
 }
 
+#[test]
+fn a_standby_deletes_no_record_before_it_has_the_results() {
+    run_seeds(ONE, mirror::moves::deletions_follow_results, 1);
+    run_seeds(THREE, mirror::moves::deletions_follow_results, 1);
+}
+
 /// Returns how many of a schedule's seeds to run: all in CI, and otherwise one of every four.
 fn share_of(count: u64) -> u64 {
     if number("HIGHWATER_THOROUGH") == Some(1) { count } else { count.div_ceil(4) }

@@ -40,10 +40,11 @@ struct State {
     is_led: bool,
     revision: u64,
     image: Option<Bytes>,
+    log_start: Offset,
     end: Offset,
 }
 
-message! { State { is_led = 1, revision = 2, image = 3, end = 5 } }
+message! { State { is_led = 1, revision = 2, image = 3, log_start = 4, end = 5 } }
 
 pub fn group() -> GroupId {
     GroupId::new("workers").unwrap()
@@ -94,7 +95,7 @@ pub fn answer(request: &[u8], logs: &[Log], leads: impl Fn(&Log) -> bool) -> Byt
         let log = &logs[partition as usize];
         let Jobs { image, revision, .. } = &log.jobs;
         let image = (known != Some(*revision)).then(|| image.to_bytes());
-        State { is_led: leads(log), revision: *revision, image, end: log.end }
+        State { is_led: leads(log), revision: *revision, image, log_start: log.deleted_below, end: log.end }
     };
     let request: Request = wire::decode(FORMAT, request).unwrap();
     wire::encode(FORMAT, &Answer { queues: request.queues.into_iter().map(state).collect() })

@@ -1,4 +1,4 @@
-//! A failover at a random moment behind a slow link, while jobs are retried and moved between the queues of the source.
+//! A failover at a random moment behind a slow link, while the source retries, moves or deletes its jobs.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,9 @@ use highwater_types::{ErrorCode, Offset};
 
 use super::source::{GROUP, TOPIC};
 use super::{FAULTS_MS, Run, jobs, partitions};
-use crate::host::Host;
+use crate::host::{Entrance, Host};
+use crate::power_loss::partition;
+use crate::transactions::STUCK_MS;
 use crate::transactions::clients::located;
 use crate::world::World;
 
@@ -31,8 +33,58 @@ pub fn failed_over(world: &mut World) {
     }
 }
 
+/// The standby is checked at many moments, each of which could be that of a failover.
+pub fn deletions_follow_results(world: &mut World) {
+    let mut dice = world.clients.dice();
+    let Some(mut run) = Run::begin(world, true) else { return };
+    run.source.state().deletes_records = true;
+    run.source.state().fetch_ms = dice.between(100..=600);
+    let began = run.world.now;
+    while run.world.now < began + STUCK_MS {
+        run.advance(dice.between(50..=400), &|_| false);
+        let Some(starts) = run.call(|node| async move { first_offsets(&node) }) else { return };
+        let Some(copies) = run.call(|node| async { partitions(node).await }) else { return };
+        for (number, start) in starts.into_iter().enumerate() {
+            run.require_results(number, start, &copies, "deletions_wait_for_results");
+        }
+        if run.world.now < began + FAULTS_MS {
+            continue;
+        }
+        // The link may be too slow for a source that keeps writing.
+        run.clients.is_ending.set(true);
+        let logs = &mut run.source.state().logs;
+        logs.iter_mut().for_each(|log| log.end_transaction(true));
+        if starts == logs.each_ref().map(|log| log.deleted_below) {
+            return;
+        }
+    }
+    run.world.history.object("it_heals", "the copies do not begin where the source does".to_owned());
+}
+
+fn first_offsets(node: &Entrance) -> Option<[Offset; 2]> {
+    let start = |number| Some(partition(node, (TOPIC, number))?.watermarks().log_start);
+    Some([start(0)?, start(1)?])
+}
+
 impl Run<'_> {
-    /// Checks that all records are here which the source had when the group first reached one of its copied offsets.
+    /// Checks that all records are here which the source had when the group first reached a position.
+    fn require_results(&self, number: usize, position: Offset, copies: &[v1::MirroredPartition], rule: &'static str) {
+        if position == Offset::ZERO {
+            return;
+        }
+        let state = self.source.state();
+        let (_, ends) = state.logs[number].commits.iter().find(|(committed, _)| *committed >= position).unwrap();
+        for ((log, end), copy) in state.logs.iter().zip(ends).zip(copies) {
+            let is_missing = |offset: &Offset| offset < end && Some(offset.get()) >= copy.copied;
+            if let Some(missing) = log.committed.iter().map(|(offset, _)| *offset).find(is_missing) {
+                let text =
+                    format!("partition {} lacks offset {missing}, but {number} is at {position}", copy.partition);
+                self.world.history.object(rule, text);
+            }
+        }
+    }
+
+    /// Does so for the copied offsets of the group.
     fn find_results(&mut self) {
         let Some(copies) = self.call(|node| async { partitions(node).await }) else { return };
         let offsets = self.call(|node| async move {
@@ -41,17 +93,9 @@ impl Run<'_> {
                 Err(error) => (error.code == ErrorCode::UnknownGroup).then(Vec::new),
             }
         });
-        let state = self.source.state();
-        for stored in offsets.into_iter().flatten().filter(|it| it.offset > Some(0)) {
-            let commits = &state.logs[stored.partition as usize].commits;
-            let (_, ends) = commits.iter().find(|(position, _)| Some(position.to_wire()) >= stored.offset).unwrap();
-            for ((log, end), copy) in state.logs.iter().zip(ends).zip(&copies) {
-                let is_missing = |offset: &Offset| offset < end && Some(offset.get()) >= copy.copied;
-                if let Some(missing) = log.committed.iter().map(|(offset, _)| *offset).find(is_missing) {
-                    let text = format!("partition {} lacks offset {missing}, but has {stored:?}", copy.partition);
-                    self.world.history.object("offsets_wait_for_results", text);
-                }
-            }
+        for stored in offsets.into_iter().flatten() {
+            let position = stored.offset.and_then(|offset| Offset::new(offset.try_into().ok()?)).unwrap_or_default();
+            self.require_results(stored.partition as usize, position, &copies, "offsets_wait_for_results");
         }
     }
 

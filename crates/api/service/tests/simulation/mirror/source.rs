@@ -43,6 +43,8 @@ pub struct Log {
     pub position: Offset,
     /// Each position that [`GROUP`] has committed, with the ends of both partitions at that time.
     pub commits: Vec<(Offset, [Offset; 2])>,
+    /// Only a standby is told it. Fetches still get the records, as if they had come just in time.
+    pub deleted_below: Offset,
     pub jobs: Jobs,
 }
 
@@ -62,6 +64,8 @@ pub struct State {
     pub steps: Vec<Moment>,
     /// Whether jobs are retried, and moved to the queue of the other partition.
     pub moves_jobs: bool,
+    /// Whether the group deletes the records that it has read, while the queue does not change.
+    pub deletes_records: bool,
     /// The time that records need to cross the link.
     pub fetch_ms: u64,
     /// From then on no answer arrives.
@@ -168,6 +172,7 @@ impl Source {
             fault_percent: 0,
             steps: Vec::new(),
             moves_jobs: false,
+            deletes_records: false,
             fetch_ms: 0,
             is_lost: false,
             has_coordinator: true,
@@ -182,7 +187,7 @@ impl Source {
 
     /// Lets the programs of the source, or its controller, do one thing.
     pub fn step(&self) {
-        let State { logs, dice, steps, moves_jobs, .. } = &mut *self.state();
+        let State { logs, dice, steps, moves_jobs, deletes_records, .. } = &mut *self.state();
         let finished = logs.each_ref().map(|log| log.jobs.finished.len());
         let ends = logs.each_ref().map(|log| log.end);
         steps.push(Moment { finished, ends });
@@ -191,7 +196,7 @@ impl Source {
         if *moves_jobs && dice.percent(80) {
             return log.move_job(other, dice);
         }
-        if !log.committed.is_empty() && dice.percent(50) {
+        if !*deletes_records && !log.committed.is_empty() && dice.percent(50) {
             log.jobs.finish(dice.pick(&log.committed).0, dice.percent(20));
         }
         match dice.below(40) {
@@ -205,6 +210,9 @@ impl Source {
             3..8 => {
                 log.position = log.last_stable();
                 log.commits.push((log.position, ends));
+                if *deletes_records {
+                    log.deleted_below = log.position;
+                }
             }
             8..16 => log.end_transaction(dice.percent(60)),
             kind => log.write(dice, kind % 2 == 0),
