@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use highwater_client::{Client, Record};
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::deploy::{Tools, installed};
@@ -201,4 +202,20 @@ async fn a_stop_warns_only_if_other_nodes_have_ended_without_their_uploads() {
     until("the others miss the node", async || health().contains("is fenced")).await;
     cluster.stop(1).await;
     assert!(cluster.log(1).contains("of topic 'events' are down"), "{}", cluster.log_tail(1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_warns_if_an_open_transaction_keeps_records_from_the_bucket() {
+    let bucket = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[("bucket.url", &bucket.path().to_string_lossy())]).await;
+    cluster.start().await;
+    verb(&cluster, &["topic", "create", "events", "-p", "1", "-c", "remote.storage.enable=true"], "").ok();
+    let client = Client::connect(&cluster.addresses()).await.expect("the node serves");
+    let mut producer = client.producer().transactional("left-open").build().await.expect("a producer");
+    let mut transaction = producer.begin().await.expect("a transaction");
+    transaction.send("events", Record::new("undecided")).await.expect("the record is accepted");
+    let described = || verb(&cluster, &["topic", "describe", "events", "-o", "json"], "").text().to_owned();
+    until("the record is stored", async || described().contains("left-open")).await;
+    cluster.stop(1).await;
+    assert!(cluster.log(1).contains("'events' has an open transaction"), "{}", cluster.log_tail(1));
 }

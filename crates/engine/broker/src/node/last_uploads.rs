@@ -99,7 +99,8 @@ impl LastUploads {
             }
         };
         let is_complete = timeout(limit, attempts).await.unwrap_or(false);
-        let failure = if is_complete { self.lost_partition() } else { Some(reason) };
+        let obstacle = || self.lost_partition().or_else(|| self.open_transaction(began.elapsed()));
+        let failure = if is_complete { obstacle() } else { Some(reason) };
         if let Some(reason) = failure {
             tracing::warn!(
                 reason,
@@ -128,6 +129,21 @@ impl LastUploads {
             let is_stored = topic.is_internal() || topic.settings.uses_bucket();
             if is_stored && !is_majority(&assignment.replicas, has_uploaded) {
                 return Some(format!("most nodes of partition {} of topic '{}' are down", id.partition, topic.name));
+            }
+        }
+        None
+    }
+
+    /// Names a partition whose uploads end at a transaction that has been open for at least this time.
+    fn open_transaction(&self, age: Duration) -> Option<String> {
+        for (_, handle) in self.partitions_with(TopicSettings::is_uploaded) {
+            let Some(open) = handle.oldest_transaction() else { continue };
+            if u128::from(open.open_ms) >= age.as_millis() {
+                return Some(format!(
+                    "{} has an open transaction at offset {}",
+                    handle.replica().group(),
+                    open.first_offset
+                ));
             }
         }
         None
