@@ -14571,7 +14571,7 @@ pub struct MirroredPartition {
     /// Between nodes: the term of the leader that reports.
     #[prost(uint64, tag = "6")]
     pub term: u64,
-    /// Between nodes: how often this leader of a standby has passed records that queues at the source had freed.
+    /// Between nodes: how often this leader of a standby has passed records that the source had removed after use.
     #[prost(uint64, tag = "7")]
     pub skips: u64,
     /// Between nodes: true until it has the unfinished ones among them, which the state of the queues holds.

@@ -105,6 +105,12 @@ impl Holes {
         inside.map(move |run| run.within(range)).filter(|run| run.holes > 0)
     }
 
+    /// Returns false if an offset is surely no hole.
+    #[must_use]
+    pub fn may_contain(&self, offset: Offset) -> bool {
+        self.runs.iter().any(|run| run.range.contains(offset))
+    }
+
     /// Returns the ranges that surely have no record.
     pub fn empty_ranges(&self) -> impl Iterator<Item = OffsetRange> {
         self.runs.iter().filter(|run| run.records() == 0).map(|run| run.range)

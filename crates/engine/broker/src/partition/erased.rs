@@ -16,12 +16,16 @@ use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 use super::PartitionHandle;
 use super::decode_batches::decode_batches;
 use super::error::ReadError;
-use super::read::Reader;
+use super::read::{ReadFrom, Reader};
 use super::records::RecordsError;
+use super::view::View;
 use crate::queues::QueueError;
 
 /// The most erased ranges that [`PartitionHandle::holes`] lists one by one.
 const LISTED_RANGES_MAX: usize = 32;
+/// The size of each read in the search for a stream's first entry, and the most reads in one round of the maintenance.
+const SEARCH_BYTES: usize = 64 << 10;
+const SEARCH_READS_MAX: usize = 512;
 
 impl PartitionHandle {
     /// Returns what is erased, as committed and applied on this node. The next erasure copies it while the result is kept.
@@ -87,7 +91,8 @@ impl PartitionHandle {
             finished = self.finished(queues, unread_from);
             freed_below = self.needed_by_queues().unwrap_or_default().min(unread_from);
         }
-        let below = below.unwrap_or_default().max(freed_below).min(self.last_stable());
+        let erased_below = self.end_of_erased_prefix().await;
+        let below = below.unwrap_or_default().max(freed_below).max(erased_below).min(self.last_stable());
         finished.remove(OffsetRange::new(Offset::ZERO, below));
         let Some(end) = finished.last().map(|range| range.end).or((below > self.reader.log_start()).then_some(below))
         else {
@@ -101,6 +106,40 @@ impl PartitionHandle {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns the end of the erased records that precede the first entry. An erasure moves the first offset only up to the
+    /// next marker or gap, and the space behind that would never be freed.
+    async fn end_of_erased_prefix(&self) -> Offset {
+        let log_start = self.reader.log_start();
+        if self.erased().ranges().is_empty() || !self.unerased_holes().may_contain(log_start) {
+            return log_start;
+        }
+        let empty = OffsetRange::new(log_start, self.end_of_empty_prefix(log_start).await);
+        // A consumer may stand before a marker that follows them.
+        self.erased().ranges().within(empty).last().map_or(log_start, |range| range.end)
+    }
+
+    /// Returns an offset up to which a reader gets no record. It does not wait for the bucket; the next round tries again.
+    async fn end_of_empty_prefix(&self, mut from: Offset) -> Offset {
+        for _ in 0..SEARCH_READS_MAX {
+            from = self.erased().first_kept(from);
+            let request =
+                ReadFrom { from, bytes_max: SEARCH_BYTES, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
+            let Ok(read) = self.reader.read_within(View::Committed, &request, Duration::ZERO).await else { break };
+            for batch in &read.batches {
+                match BatchHeader::read(batch) {
+                    Ok(header) if header.record_count == 0 => {}
+                    Ok(header) => return self.erased().first_kept(from.max(header.base_offset)),
+                    Err(_) => return from,
+                }
+            }
+            if read.next_offset <= from {
+                break;
+            }
+            from = read.next_offset;
+        }
+        from
     }
 
     /// Returns the records before an offset that no queue needs any more, and that are not erased yet.

@@ -624,7 +624,7 @@ export type MirroredPartition = Message<"highwater.v1.MirroredPartition"> & {
   term: bigint;
 
   /**
-   * Between nodes: how often this leader of a standby has passed records that queues at the source had freed.
+   * Between nodes: how often this leader of a standby has passed records that the source had removed after use.
    *
    * @generated from field: uint64 skips = 7;
    */

@@ -1,5 +1,6 @@
 //! What retention and deletions leave in the bucket and on disk.
 
+use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{Command, GroupId, Outcome, QueueConfig, QueuesImage, WorkerId};
 
 use super::*;
@@ -252,4 +253,34 @@ async fn a_lost_page_is_reported_and_a_deletion_up_to_its_end_removes_its_object
     tiered.settle().await;
     assert_eq!((tiered.offsets(View::Committed).await, tiered.objects().await.len()), (vec![64, 65], 2));
     assert_eq!(tiered.bucket.damage(), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_marker_of_a_transaction_does_not_keep_the_erased_entries_behind_it() {
+    let mut tiered = Tiered::new("stream.name=jobs local.retention.bytes=-2").await;
+    let committed = transaction(1, 1);
+    tiered.run.write("key=value", Some(&committed)).await.unwrap();
+    tiered.run.handle.end_transaction(&committed, true).await.unwrap();
+    tiered.fill(4, HOUR).await;
+    for (erased, start, kept) in [([0, 3], 1, vec![2, 4, 5]), ([2, 5], 4, vec![4])] {
+        let ranges = Vec::from(erased.map(|at| OffsetRange::new(offset(at), offset(at + 1))));
+        tiered.run.handle.erase(Erasure { ranges, ..Erasure::default() }).await.unwrap();
+        tiered.settle().await;
+        assert_eq!((tiered.restored().await[0], tiered.offsets(View::Committed).await), (start, kept));
+    }
+}
+
+#[tokio::test]
+async fn uploads_go_on_when_a_damaged_record_is_deleted() {
+    let mut tiered = Tiered { others_lag: true, ..Tiered::new("").await };
+    let mut damaged = batch(1, 20, None).to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    let handle = tiered.run.handle.clone();
+    let kind = highwater_storage::EntryKind::Data;
+    handle.own_entries.commit(&handle.reader, handle.leadership().term, kind, damaged.into()).await.unwrap();
+    assert!(matches!(tiered.round().await, Err(OffloadError::Damaged(_))));
+    handle.delete_below(offset(1)).await.unwrap();
+    assert!(matches!(tiered.round().await, Err(OffloadError::Damaged(_))), "it is tried once more");
+    tiered.fill(1, HOUR).await;
+    assert_eq!(tiered.restored().await, [1, 2]);
 }
