@@ -3,6 +3,7 @@
 import itertools
 import math
 import shutil
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -154,7 +155,8 @@ def test_a_position_waits_for_the_results_that_were_written_before_it(start):
     assert mirror.copy.offsets("input") == [1]
 
 
-def test_a_job_stays_if_its_result_was_processed_and_deleted_before_it_was_copied(start):
+@pytest.mark.parametrize("deletes_stream", [False, True])
+def test_a_job_stays_if_its_result_was_processed_and_deleted_before_it_was_copied(start, deletes_stream):
     source, mirror = start(1), Mirror(start(1), "chain")
     first, second, third = (Stream(source, name) for name in ("first", "second", "third"))
     for stream in (first, second, third):
@@ -168,11 +170,41 @@ def test_a_job_stays_if_its_result_was_processed_and_deleted_before_it_was_copie
         results.send(job)
         assert jobs.redis.xdel(jobs.name, entry) == 1
         mirror.problem(f"waits for topic '{second.name}'")
-    mirror.run("resume", second.name)
+    if deletes_stream:
+        assert second.redis.delete(second.name) == 1
+    else:
+        mirror.run("resume", second.name)
     mirror.problem(f"waits for topic '{third.name}'")
     source.kill(1)
     mirror.run("failover", "--yes")
     assert Stream(mirror.nodes, "first").redis.xlen(first.name) == 1
+
+
+def test_a_standby_keeps_up_with_a_backlog_whose_start_moves_faster_than_it_can_ask(start):
+    source, mirror = start(1), Mirror(start(1), "busy")
+    stream, done = Stream(source, "busy"), threading.Event()
+    stream.declare()
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    catch_up(mirror)
+    pause(mirror, stream.name)
+    pipeline = stream.redis.pipeline(transaction=False)
+    for _ in range(30_000):
+        pipeline.xadd(stream.name, {"value": "job"})
+    backlog = pipeline.execute()
+
+    def work():
+        for entry in itertools.takewhile(lambda _: not done.is_set(), backlog):
+            stream.redis.xtrim(stream.name, minid=entry, approximate=False)
+
+    with ThreadPoolExecutor() as pool:
+        working = pool.submit(work)
+        try:
+            until("the first job is deleted", lambda: stream.redis.xlen(stream.name) < 30_000)
+            mirror.run("resume", stream.name)
+            mirror.reach(30_000, topic=stream.name)
+        finally:
+            done.set()
+        working.result()
 
 
 def test_a_message_that_the_source_has_taken_back_is_a_repetition_after_a_planned_switch(start):

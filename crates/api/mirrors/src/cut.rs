@@ -33,7 +33,7 @@ pub(crate) struct Cut {
     repetitions: Repetitions,
 }
 
-/// Follows a job through partitions whose clients delete each record before it is copied. The record that it has caused in
+/// Follows a job through partitions whose clients delete each record, or the topic, before it is copied. The record that it has caused in
 /// the next one is covered by the next cut, so there is one more for each such partition.
 #[derive(Default)]
 struct Repetitions {
@@ -118,6 +118,14 @@ impl Copies {
     }
 }
 
+/// What one call has read from both clusters.
+struct Observed<'a> {
+    link: &'a Link,
+    image: &'a MetadataImage,
+    copies: Copies,
+    layout: Layout,
+}
+
 impl Cut {
     pub(crate) fn before_deleting() -> Self {
         Self { skips_successors: true, ..Self::default() }
@@ -128,29 +136,43 @@ impl Cut {
         let link = service.state().mirrors.link(mirror);
         let image = service.router.image();
         let copies = Copies::read(service, mirror).await?;
+        // It is read after the copies, so it has the topics to which their skipped records have led.
         let (layout, _) = link.layout(None).await?;
+        let observed = Observed { link: &link, image: &image, copies, layout };
+        let is_reached = self.check(service, mirror, &observed).await?;
+        if self.awaited.is_some() {
+            return Ok(is_reached);
+        }
+        self.check(service, mirror, &observed).await
+    }
+
+    /// Begins a cut if there is none, and forgets it if a later one is needed.
+    async fn check(&mut self, service: &MirrorService, mirror: &Mirror, observed: &Observed<'_>) -> SourceResult<bool> {
+        let Observed { link, image, copies, layout } = observed;
         let mut awaited = match self.awaited.take() {
             Some(awaited) => awaited,
             None => {
-                let mut all = Self::list(service, mirror, &layout)?;
-                all.iter_mut().for_each(|it| it.before = copies.of(it, &image));
+                let mut all = Self::list(service, mirror, layout)?;
+                all.iter_mut().for_each(|it| it.before = copies.of(it, image));
                 all
             }
         };
-        let selection = Selection::of(&mirror.config.topics);
-        awaited.retain(|it| is_expected(it, &image, &selection, &layout));
-        if self.skips_successors {
-            awaited.retain(|it| it.copy(&image).is_some() || image.topic(&it.topic).is_none());
+        for deleted in awaited.extract_if(.., |it| !exists(it, layout)) {
+            self.repetitions.note_deleted(&deleted);
         }
-        let read = read_ends(&link, &layout, &mut awaited).await;
+        let selection = Selection::of(&mirror.config.topics);
+        awaited.retain(|it| is_expected(it, image, &selection));
+        if self.skips_successors {
+            awaited.retain(|it| it.copy(image).is_some() || image.topic(&it.topic).is_none());
+        }
+        let read = read_ends(link, layout, &mut awaited).await;
         let mut behind = Vec::new();
         for one in awaited {
-            let is_freed = || one.copy(&image).is_some_and(|copy| is_freed_by_queues(&copy.source_settings()));
-            match one.standing(&copies.of(&one, &image), is_freed) {
+            let is_freed = || one.copy(image).is_some_and(|copy| is_freed_by_queues(&copy.source_settings()));
+            match one.standing(&copies.of(&one, image), is_freed) {
                 Standing::Behind => behind.push(one),
                 Standing::Reached => {}
                 Standing::PassedDeleted => self.repetitions.note_deleted(&one),
-                // The next call begins a later cut.
                 Standing::Overtaken => return Ok(false),
             }
         }
@@ -159,7 +181,7 @@ impl Cut {
         }
         let awaited = self.awaited.insert(behind);
         read?;
-        if let Some(stuck) = awaited.iter().find(|it| !it.copy(&image).is_some_and(|copy| copy.stage.copies())) {
+        if let Some(stuck) = awaited.iter().find(|it| !it.copy(image).is_some_and(|copy| copy.stage.copies())) {
             return Err(Trouble::Local.with(format!(
                 "the state of queues and groups waits for topic '{}', which is not being copied and may have their messages",
                 stuck.topic
@@ -186,16 +208,19 @@ impl Cut {
     }
 }
 
-/// Returns false for records that will never come: the source has deleted their topic, or an operator has given it up.
-fn is_expected(awaited: &Awaited, image: &MetadataImage, selection: &Selection, layout: &Layout) -> bool {
-    let name = awaited.topic.as_str();
-    let exists = match layout.topics.get(name) {
+/// Returns false if the source has deleted the topic.
+fn exists(awaited: &Awaited, layout: &Layout) -> bool {
+    match layout.topics.get(awaited.topic.as_str()) {
         Some(Ok(found)) => found.id == awaited.source_id,
         Some(Err(_)) => true,
         None => false,
-    };
+    }
+}
+
+/// Returns false if an operator has given the topic up.
+fn is_expected(awaited: &Awaited, image: &MetadataImage, selection: &Selection) -> bool {
     let copy = image.topic(&awaited.topic).and_then(|topic| topic.mirrored.as_deref());
-    exists && copy.map_or_else(|| selection.has(name), |copy| !copy.stage.is_final())
+    copy.map_or_else(|| selection.has(awaited.topic.as_str()), |copy| !copy.stage.is_final())
 }
 
 /// Reads the ends that are not known yet. A later end is as good as an earlier one.

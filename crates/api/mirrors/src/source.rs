@@ -139,13 +139,15 @@ pub struct TopicLayout {
 }
 
 /// A partition under one leader.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     pub topic: String,
     pub id: Option<TopicId>,
     pub partition: u32,
     /// The broker refuses the call in another epoch, so a change of leader is always noticed. Negative if unknown.
     pub epoch: i32,
+    /// Lets a fetch of deleted records begin at the start of the log instead of failing. Kafka ignores it.
+    pub skips_deleted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -259,6 +261,9 @@ impl Layout {
         let (leader, epoch) =
             found.leaders.get(partition as usize).ok_or_else(|| moved("does not have the partition"))?;
         let address = self.brokers.get(leader).ok_or_else(|| moved("has no leader for the partition"))?;
-        Ok((address.clone(), Place { topic: topic.to_owned(), id: found.id, partition, epoch: *epoch }))
+        Ok((
+            address.clone(),
+            Place { topic: topic.to_owned(), id: found.id, partition, epoch: *epoch, skips_deleted: false },
+        ))
     }
 }

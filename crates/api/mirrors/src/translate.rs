@@ -39,6 +39,16 @@ impl Cursor {
         let last = check.as_ref().map(|record| record.offset);
         Self { from: last.unwrap_or(next), next, check, last }
     }
+
+    /// Moves to the start of the source, at which an answer begins if the wanted records are deleted.
+    pub(crate) fn skip_deleted(&mut self, fetched: &Fetched) {
+        // That start may lie inside a batch, where the copy must not end.
+        let reaches_batch_end = !fetched.batches.is_empty() || fetched.log_start >= fetched.high_watermark;
+        if self.from < fetched.log_start && reaches_batch_end {
+            self.from = fetched.log_start;
+            self.check = None;
+        }
+    }
 }
 
 /// What a topic may lack.

@@ -18,6 +18,9 @@ use super::context::Context;
 use super::source::MIRROR_CLIENT_ID;
 use super::wire::{Malformed, Writer};
 
+/// A mirror sends this as its log start offset, which Kafka reads only from followers. See `docs/adr/180`.
+pub(crate) const SKIP_DELETED: i64 = -2;
+
 pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut SessionSlot) -> Result<Writer, Malformed> {
     let Context { client, front } = context;
     // A mirror orders its partitions so that topics take turns, and not partitions.

@@ -143,7 +143,10 @@ impl Partition {
         Turn { index, woken, other_bytes, other_downloads, dropped_bytes }: Turn<'_>,
         lookup: &mut Lookup<'_>,
     ) -> Result<ReadResult, Rejection> {
-        let source = self.take_source(lookup)?;
+        let mut source = self.take_source(lookup)?;
+        if self.wanted.skips_deleted {
+            source.from = source.from.max(source.replica.log_start());
+        }
         let from = source.from;
         let handle = &source.replica.handle;
         if let Some(nearby) = nearby

@@ -41,6 +41,8 @@ pub struct FetchPartition {
     pub leader_epoch: Option<LeaderEpoch>,
     /// The first offset wanted. Its batch is returned whole, so the result may begin earlier.
     pub offset: i64,
+    /// True if the result is to begin at the start of the log when that offset is deleted.
+    pub skips_deleted: bool,
     /// The most bytes to return of this partition.
     pub bytes_max: usize,
 }

@@ -130,10 +130,8 @@ impl Copier {
             let may_skip = part.terms.may_skip || is_excused || (is_new && first.is_none());
             let needed_from = if may_skip { Offset::MAX } else { first.unwrap_or(Offset::ZERO) };
             let rules = Rules { skips_unusable: is_excused, ..part.terms.rules };
-            wanted.push((
-                part.served,
-                Wanted { key: (*id, part.number), place: place.clone(), cursor, rules, needed_from },
-            ));
+            let place = Place { skips_deleted: part.terms.may_skip, ..place.clone() };
+            wanted.push((part.served, Wanted { key: (*id, part.number), place, cursor, rules, needed_from }));
             part.step = Step::Fetching;
         }
         wanted.sort_by_cached_key(|(served, it)| (turns.get(&it.key.0.topic).copied(), it.key.0.topic, *served));
@@ -336,7 +334,10 @@ async fn fetch(
     let convert = move || {
         let mut ranges = starts.into_iter().zip(ends);
         let result = |(wanted, answer): (Wanted, SourceResult<Fetched>)| match (answer, wanted) {
-            (Ok(fetched), Wanted { cursor, rules, .. }) => {
+            (Ok(fetched), Wanted { place, mut cursor, rules, .. }) => {
+                if place.skips_deleted {
+                    cursor.skip_deleted(&fetched);
+                }
                 let at = cursor.next;
                 let log_start = fetched.log_start;
                 let source_end = Some(fetched.high_watermark);

@@ -2,8 +2,8 @@
 
 use highwater_proto::v1;
 use highwater_proto::v1::read_service_client::ReadServiceClient;
-use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest};
 
 use super::harness::{Client, Fixture, until_some, with_client};
 use super::requests::{fetch_request, name};
@@ -30,7 +30,11 @@ pub(super) fn delete(client: &mut Client, version: i16, topic: &str, partition: 
 
 /// Fetches from an offset; returns the error code, the start of the log, and the first offset in the answer.
 fn fetch(client: &mut Client, topic: &str, offset: i64) -> (i16, i64, Option<i64>) {
-    let answer = client.call(12, &fetch_request(topic, 0, 1 << 20, &[(0, offset)]));
+    send_fetch(client, &fetch_request(topic, 0, 1 << 20, &[(0, offset)]))
+}
+
+fn send_fetch(client: &mut Client, request: &FetchRequest) -> (i16, i64, Option<i64>) {
+    let answer = client.call(12, request);
     let found = &answer.responses[0].partitions[0];
     let first = found.records.as_ref().and_then(|records| records.first_chunk().copied().map(i64::from_be_bytes));
     (found.error_code, found.log_start_offset, first)
@@ -51,6 +55,13 @@ pub(crate) fn ask(client: &mut Client, version: i16) {
     assert_eq!(produce(client, "orders", 1, &[b"later"]), 0);
 }
 
+/// Fetches from the first offset as a mirror does that may skip deleted records.
+fn fetch_skipping(client: &mut Client, topic: &str) -> (i16, i64, Option<i64>) {
+    let mut request = fetch_request(topic, 0, 1 << 20, &[(0, 0)]);
+    request.topics[0].partitions[0].log_start_offset = -2;
+    send_fetch(client, &request)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_deleted_is_not_read_any_more_not_even_after_a_restart() {
     let fixture = Fixture::new().await;
@@ -64,6 +75,7 @@ async fn what_is_deleted_is_not_read_any_more_not_even_after_a_restart() {
         assert_eq!(delete(&mut client, 2, "t", 0, 2), (0, 2));
         assert_eq!(fetch(&mut client, "t", 1), (1, -1, None));
         assert_eq!(fetch(&mut client, "t", 2), (0, 2, Some(0)), "a batch is returned whole");
+        assert_eq!(fetch_skipping(&mut client, "t"), (0, 2, Some(0)));
         assert_eq!((find(&mut client, "t", -2), find(&mut client, "t", 0), find(&mut client, "t", 1_001)), (2, 2, 2));
         assert_eq!(find(&mut client, "t", -1), 6);
         assert_eq!(delete(&mut client, 2, "t", 0, 1), (0, 2), "it never goes back");

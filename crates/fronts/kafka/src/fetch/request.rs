@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_service::{Fetch, FetchPartition, FetchTopic, ReaderRack};
 
+use super::SKIP_DELETED;
 use super::session::{CLOSING_EPOCH, NO_SESSION};
 use crate::wire::{Malformed, Reader};
 
@@ -55,8 +56,6 @@ fn partition(body: &mut Reader, version: i16) -> Result<FetchPartition, Malforme
     if version >= 12 {
         let _last_epoch = body.i32()?;
     }
-    if version >= 5 {
-        let _log_start = body.i64()?;
-    }
-    Ok(FetchPartition { partition, leader_epoch, offset, bytes_max: body.size()? })
+    let skips_deleted = version >= 5 && body.i64()? == SKIP_DELETED;
+    Ok(FetchPartition { partition, leader_epoch, offset, skips_deleted, bytes_max: body.size()? })
 }

@@ -237,7 +237,13 @@ fn read_share_offsets(body: &mut Reader, version: i16) -> Result<SourceResult<Ve
             offset,
             metadata: String::new(),
             unfinished,
-            state: (epoch >= 0).then(|| Place { topic: topic.to_owned(), id: Some(id), partition, epoch }),
+            state: (epoch >= 0).then(|| Place {
+                topic: topic.to_owned(),
+                id: Some(id),
+                partition,
+                epoch,
+                skips_deleted: false,
+            }),
             is_unknown: false,
         };
         Ok(result.map(|()| partition.map(position)))

@@ -10,6 +10,7 @@ use highwater_types::{Offset, ProducerId};
 use super::checked;
 use super::connection::Connection;
 use crate::api::Api;
+use crate::fetch::SKIP_DELETED;
 use crate::wire::{Malformed, Reader};
 
 /// The id of the replica in a request of a consumer.
@@ -122,7 +123,7 @@ impl Connection {
                             if version >= 12 {
                                 body.i32(-1);
                             }
-                            body.i64(-1);
+                            body.i64(if place.skips_deleted { SKIP_DELETED } else { -1 });
                             body.i32(small(limits.bytes.min(PARTITION_BYTES_MAX)));
                         });
                     },

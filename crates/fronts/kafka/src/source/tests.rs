@@ -24,7 +24,8 @@ async fn ask(broker: &mut Connection, call: usize) -> SourceResult<usize> {
         results.iter().flatten().count()
     }
     let id = Some(highwater_types::TopicId::from_bytes([7; 16]));
-    let (topic, place) = (["orders".to_owned()], Place { topic: "orders".to_owned(), id, partition: 0, epoch: 0 });
+    let (topic, place) =
+        (["orders".to_owned()], Place { topic: "orders".to_owned(), id, partition: 0, ..Place::default() });
     let limits = FetchLimits { bytes: 1 << 20, wait: std::time::Duration::ZERO };
     let group = SourceGroup { is_share: matches!(call, 9 | 10), ..SourceGroup::default() };
     Ok(match call {

@@ -333,7 +333,7 @@ impl Broker for Connection {
             metadata: String::new(),
             unfinished: None,
             is_unknown: false,
-            state: group.is_share.then(|| Place { topic: TOPIC.to_owned(), id: None, partition, epoch: 0 }),
+            state: group.is_share.then(|| Place { topic: TOPIC.to_owned(), partition, ..Place::default() }),
         };
         self.answer(|state| match self.coordinates(state) {
             true => Ok((0..).zip(&state.logs).map(position).collect()),
