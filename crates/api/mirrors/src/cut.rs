@@ -33,8 +33,8 @@ pub(crate) struct Cut {
     repetitions: Repetitions,
 }
 
-/// Follows a job through partitions whose clients delete each record, or the topic, before it is copied. The record that it has caused in
-/// the next one is covered by the next cut, so there is one more for each such partition.
+/// Follows a job through partitions whose clients delete its record, or the topic, before it is copied. The next cut covers
+/// the record that it has caused there, so one more is needed for each such partition.
 #[derive(Default)]
 struct Repetitions {
     count: usize,
