@@ -56,7 +56,6 @@ impl Site {
             deadline
                 .retry(format_args!("{line}: {}{}{}", outcome.text(), outcome.stderr, self.cluster.log_tail(1)))
                 .await;
-            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_metadata::mirror::{Mirror, Mirrored};
-use highwater_metadata::{MetadataImage, TopicSettings, is_internal};
+use highwater_metadata::{MetadataImage, is_internal};
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicId, TopicName};
 
@@ -17,11 +17,6 @@ use crate::{Bound, Layout, MirrorService, SourceResult, Trouble};
 
 /// The most times that a cut is repeated for records that clients have deleted. Busy workers do that in every round.
 const REPETITIONS_MAX: usize = 8;
-
-/// Returns whether the source removes finished records only in whole segments, so that a copy seldom misses some.
-pub(crate) fn is_freed_by_queues(source: &TopicSettings) -> bool {
-    source.frees_records() && source.stream_name().is_none()
-}
 
 /// The ends of the source's partitions at some time after the creation of this value.
 #[derive(Default)]
@@ -168,7 +163,7 @@ impl Cut {
         let read = read_ends(link, layout, &mut awaited).await;
         let mut behind = Vec::new();
         for one in awaited {
-            let is_freed = || one.copy(image).is_some_and(|copy| is_freed_by_queues(&copy.source_settings()));
+            let is_freed = || one.copy(image).is_some_and(|copy| copy.source_settings().is_freed_by_queues());
             match one.standing(&copies.of(&one, image), is_freed) {
                 Standing::Behind => behind.push(one),
                 Standing::Reached => {}

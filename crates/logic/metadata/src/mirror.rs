@@ -277,6 +277,11 @@ impl TopicSettings {
     pub fn frees_records(&self) -> bool {
         self.retention_queues() != QueueRetention::None || self.stream_name().is_some()
     }
+
+    /// Returns whether it loses finished records only in whole segments, so that a copy seldom misses some.
+    pub fn is_freed_by_queues(&self) -> bool {
+        self.frees_records() && self.stream_name().is_none()
+    }
 }
 
 impl Mirrored {

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use super::Copier;
 use super::identity::Identity;
 use super::queues::Held;
-use crate::cut::is_freed_by_queues;
 use crate::translate::{Cursor, Rules};
 use crate::uptime::Uptime;
 use crate::{MirrorService, Place, SourceResult, Trouble};
@@ -120,6 +119,7 @@ impl Terms {
         let policy = topic.mirrored.as_ref().and_then(|copy| copy.settings.get("cleanup.policy"));
         let is_only_compacted = policy.is_some_and(|policy| !policy.contains("delete"));
         let is_unlimited = retention(&source) == (None, None);
+        let is_removed_after_use = source.frees_records() || (is_unlimited && is_purged);
         Self {
             rules: Rules {
                 source_removes: source.is_compacted() || source.frees_records(),
@@ -127,9 +127,9 @@ impl Terms {
                 is_stream: source.stream_name().is_some(),
                 skips_unusable: false,
             },
-            may_skip: source.frees_records() || (is_unlimited && (is_purged || is_only_compacted)),
-            is_removed_after_use: source.frees_records() || (is_unlimited && is_purged),
-            is_freed_by_queues: is_freed_by_queues(&source),
+            may_skip: is_removed_after_use || (is_unlimited && is_only_compacted),
+            is_removed_after_use,
+            is_freed_by_queues: source.is_freed_by_queues(),
             follows_start: retention(&source) == retention(&topic.settings),
             tombstone_ms: source.compaction().map(|policy| policy.tombstone_ms),
         }

@@ -1,6 +1,7 @@
 //! Keeps the queues of a standby's partitions like those of the source.
 //!
-//! Invariant: a state of the queues, or a later first offset, is adopted only when the records that it has caused are here; see [`Cut`].
+//! Invariant: a state of the queues, or a later first offset, is adopted only when the records that it has caused are here;
+//! see [`Cut`].
 
 use std::time::Duration;
 

@@ -2,6 +2,8 @@
 //!
 //! Invariant: no count is too low, and a count from behind the last committed record is zero.
 
+use std::time::Duration;
+
 use highwater_groups::queue::{GroupId, Queue};
 use highwater_types::{Holes, Offset, OffsetRange};
 
@@ -94,7 +96,7 @@ impl PartitionHandle {
     pub(crate) async fn recount(&self) -> Result<(), ReadError> {
         let (mut holes, mut below, end) = (Holes::default(), self.reader.log_start(), self.compacted_below());
         while below < end {
-            let (batches, next_offset) = batches_from(&self.reader, below, READ_BYTES).await?;
+            let (batches, next_offset) = batches_from(&self.reader, below, READ_BYTES, Duration::MAX).await?;
             if next_offset <= below {
                 break;
             }

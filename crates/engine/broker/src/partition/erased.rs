@@ -16,9 +16,9 @@ use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 use super::PartitionHandle;
 use super::decode_batches::decode_batches;
 use super::error::ReadError;
-use super::read::{ReadFrom, Reader};
+use super::read::Reader;
 use super::records::RecordsError;
-use super::view::View;
+use super::shift::batches_from;
 use crate::queues::QueueError;
 
 /// The most erased ranges that [`PartitionHandle::holes`] lists one by one.
@@ -124,20 +124,15 @@ impl PartitionHandle {
     async fn end_of_empty_prefix(&self, mut from: Offset) -> Offset {
         for _ in 0..SEARCH_READS_MAX {
             from = self.erased().first_kept(from);
-            let request =
-                ReadFrom { from, bytes_max: SEARCH_BYTES, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-            let Ok(read) = self.reader.read_within(View::Committed, &request, Duration::ZERO).await else { break };
-            for batch in &read.batches {
-                match BatchHeader::read(batch) {
-                    Ok(header) if header.record_count == 0 => {}
-                    Ok(header) => return self.erased().first_kept(from.max(header.base_offset)),
-                    Err(_) => return from,
-                }
+            let read = batches_from(&self.reader, from, SEARCH_BYTES, Duration::ZERO).await;
+            let Ok((batches, next_offset)) = read else { break };
+            if let Some((first, _)) = batches.first() {
+                return self.erased().first_kept(from.max(first.base_offset));
             }
-            if read.next_offset <= from {
+            if next_offset <= from {
                 break;
             }
-            from = read.next_offset;
+            from = next_offset;
         }
         from
     }

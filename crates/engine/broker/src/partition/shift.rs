@@ -52,9 +52,10 @@ pub(super) async fn batches_from(
     reader: &Reader,
     from: Offset,
     bytes_max: usize,
+    bucket_wait: Duration,
 ) -> Result<(Vec<(BatchHeader, Bytes)>, Offset), ReadError> {
     let request = ReadFrom { from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-    let read = reader.read_now(View::Committed, &request).await?;
+    let read = reader.read_within(View::Committed, &request, bucket_wait).await?;
     let batches = read.batches.into_iter().filter_map(|batch| Some((BatchHeader::read(&batch).ok()?, batch)));
     Ok((batches.filter(|(header, _)| header.record_count > 0).collect(), read.next_offset))
 }
@@ -72,7 +73,7 @@ impl Walk<'_> {
         let (mut at, mut left) = (range.start, count);
         while left > 0 && at < range.end && self.reads_left > 0 {
             self.reads_left -= 1;
-            let (batches, next_offset) = batches_from(self.reader, at, READ_BYTES).await?;
+            let (batches, next_offset) = batches_from(self.reader, at, READ_BYTES, Duration::MAX).await?;
             for (header, batch) in batches.into_iter().take_while(|(header, _)| header.base_offset < range.end) {
                 let (after, passed) = pass(&header, batch, range, left).await?;
                 left -= passed;
