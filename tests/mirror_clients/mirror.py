@@ -1,5 +1,6 @@
 """A mirror, as an operator sees it on the command line."""
 
+import time
 from typing import Any
 
 from nodes import Nodes, until
@@ -37,6 +38,22 @@ class Mirror:
     def reach(self, *ends: int, topic: str | None = None) -> None:
         """Wait until the partitions of a topic are copied up to these offsets."""
         until(f"copied to {ends}", lambda: tuple(it["copied"] for it in self.topic(topic)["partitions"]) == ends)
+
+    def catch_up(self) -> None:
+        """Wait until the copies have all that the source has now."""
+        began = time.monotonic()
+
+        def has_all() -> bool:
+            passed_ms = (time.monotonic() - began) * 1_000
+            lag_ms = self.status()["lag_ms"]
+            return lag_ms is not None and lag_ms < passed_ms
+
+        until("the mirror has caught up", has_all)
+
+    def pause(self, topic: str) -> None:
+        """Pause a topic, and wait until no fetch of it is under way."""
+        self.run("pause", topic)
+        until("the pause has begun", lambda: self.topic(topic)["lag_ms"] > 2_000)
 
     def problem(self, text: str) -> str:
         """Wait until the mirror reports a problem with this text, and return its advice."""

@@ -85,23 +85,6 @@ def test_a_failover_with_busy_queues_loses_only_the_time_that_it_shows(start):
         assert {job for job, at in work.sent.items() if at < safe_at} - work.begun <= set(jobs), work.kind
 
 
-def catch_up(mirror):
-    """Wait until the standby has all that its source has now."""
-    began = time.monotonic()
-
-    def has_all():
-        passed_ms = (time.monotonic() - began) * 1_000
-        lag_ms = mirror.status()["lag_ms"]
-        return lag_ms is not None and lag_ms < passed_ms
-
-    until("the standby has caught up", has_all)
-
-
-def pause(mirror, topic):
-    mirror.run("pause", topic)
-    until("the pause has begun", lambda: mirror.topic(topic)["lag_ms"] > 2_000)
-
-
 def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the_repetition(start):
     source, mirror = start(1), Mirror(start(1), "moved")
     jobs = Amqp(source, "moved")
@@ -114,8 +97,8 @@ def test_a_job_stays_until_its_dead_letter_is_copied_and_each_protocol_shows_the
         queue.declare()
         queue.send("job")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
-    pause(mirror, "failed")
+    mirror.catch_up()
+    mirror.pause("failed")
     jobs.channel.basic_reject(until("the job", jobs.take)[1], requeue=False)
     jobs.channel.tx_commit()
     mirror.problem("waits for topic 'failed'")
@@ -140,9 +123,9 @@ def test_a_position_waits_for_the_results_that_were_written_before_it(start):
     there.write("input", "ab")
     mirror.run("create", f"--standby --from {there.address}")
     for offset, result in enumerate("AB", 1):
-        catch_up(mirror)
+        mirror.catch_up()
         if result == "B":
-            pause(mirror, "output")
+            mirror.pause("output")
         there.write("output", result)
         there.commit("input", "input", offset)
     # The definitions are read before the positions, so a whole round lies between these two.
@@ -163,9 +146,9 @@ def test_a_job_stays_if_its_result_was_processed_and_deleted_before_it_was_copie
         stream.declare()
     first.send("job")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     for jobs, results in ((first, second), (second, third)):
-        pause(mirror, results.name)
+        mirror.pause(results.name)
         job, entry = until("the job", jobs.take)
         results.send(job)
         assert jobs.redis.xdel(jobs.name, entry) == 1
@@ -185,8 +168,8 @@ def test_a_standby_keeps_up_with_a_backlog_whose_start_moves_faster_than_it_can_
     stream, done = Stream(source, "busy"), threading.Event()
     stream.declare()
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
-    pause(mirror, stream.name)
+    mirror.catch_up()
+    mirror.pause(stream.name)
     pipeline = stream.redis.pipeline(transaction=False)
     for _ in range(30_000):
         pipeline.xadd(stream.name, {"value": "job"})
@@ -215,7 +198,7 @@ def test_a_message_that_the_source_has_taken_back_is_a_repetition_after_a_planne
     queue.channel.basic_nack(until("the job", queue.take)[1])
     queue.channel.tx_commit()
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     mirror.run("promote")
     channel = Amqp(mirror.nodes, "returned").channel
     assert until("the job", lambda: channel.basic_get(queue.name)[0]).redelivered
@@ -231,7 +214,7 @@ def test_a_repetition_still_shows_after_two_moves(start):
     channel.basic_publish("", "first", "old")
     channel.tx_commit()
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     source.kill(1)
     mirror.run("failover", "--yes")
     channel = Amqp(mirror.nodes, "retry").channel
@@ -264,7 +247,7 @@ def test_a_repetition_still_shows_after_each_kind_of_redrive_and_in_another_prot
     channel.tx_commit()
     until("it has died", lambda: channel.queue_declare("failed", passive=True).method.message_count)
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     source.kill(1)
     mirror.run("failover", "--yes")
     dead = Sqs(mirror.nodes, "task-dead").queue
@@ -287,7 +270,7 @@ def test_a_deleted_queue_holds_up_no_promotion(start):
     queue.send("job")
     source.command(f"queue set {queue.name} --group sqs --keep-history 1d")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     queue.queue.delete_queue()
     mirror.run("promote")
     assert queue.name not in mirror.nodes.command("topic list")
@@ -324,7 +307,7 @@ def test_a_promotion_waits_until_the_source_has_paused_its_schedules(start):
     source.command("schedule set reports sales --every 1d")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
     until("the schedule is copied", lambda: "sales " in mirror.nodes.command("schedule list"))
-    catch_up(mirror)
+    mirror.catch_up()
     assert "waiting for schedule 'sales'" in mirror.run("promote", "--timeout 5s", fails=True)
     source.command("schedule pause reports sales")
     mirror.run("promote")
@@ -343,7 +326,7 @@ def standby(start):
     source.command("produce idle job")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
     until("all is copied", lambda: [it["partitions"][0]["copied"] for it in mirror.status()["topics"]] == [1] * 4)
-    catch_up(mirror)
+    mirror.catch_up()
     return mirror
 
 
@@ -445,7 +428,7 @@ def test_a_source_that_is_restored_to_older_queues_is_reported_and_not_followed(
     source.start()
     queue.finish(until("the job", queue.take)[1])
     mirror.run("create", f"--standby --from {source.address('kafka')}")
-    catch_up(mirror)
+    mirror.catch_up()
     source.kill(1)
     shutil.rmtree(data)
     backup.rename(data)

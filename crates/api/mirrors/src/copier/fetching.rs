@@ -11,6 +11,7 @@ use highwater_runtime::blocking;
 use highwater_types::Offset;
 use tokio::time::Instant;
 
+use super::absent::store_and_erase;
 use super::partition::{Step, store};
 use super::{Copier, Key, TICK};
 use crate::link::Link;
@@ -260,7 +261,11 @@ impl Copier {
             if may_lack_tombstones {
                 service.change_mirror(&name, MirrorCommand::NoteMissedTombstones { topic: key.0.topic }).await?;
             }
-            store(&service, &handle, term, at, batches).await?;
+            if terms.rules.erases_absent {
+                store_and_erase(&service, &handle, term, at, batches).await?;
+            } else {
+                store(&service, &handle, term, at, batches).await?;
+            }
             if let Some(start) = start {
                 handle.delete_below(start).await.map_err(ApiError::from)?;
             }

@@ -12,6 +12,7 @@ use highwater_types::{Offset, OffsetRange, Term, TopicPartition};
 use tokio::time::Instant;
 
 use super::Copier;
+use super::absent::erase_at_end;
 use super::identity::Identity;
 use super::queues::Held;
 use crate::translate::{Cursor, Rules};
@@ -72,13 +73,20 @@ pub(super) struct Terms {
 }
 
 impl Part {
-    pub(super) fn new(handle: PartitionHandle, term: Term, topic: &Arc<Topic>, number: u64, now: Instant) -> Self {
+    pub(super) fn new(
+        handle: PartitionHandle,
+        term: Term,
+        topic: &Arc<Topic>,
+        is_standby: bool,
+        number: u64,
+        now: Instant,
+    ) -> Self {
         Self {
             handle,
             term,
             topic: Arc::clone(topic),
             stage: Stage::Paused,
-            terms: Terms::of(topic),
+            terms: Terms::of(topic, is_standby),
             number,
             step: Step::New,
             retry_at: now,
@@ -93,9 +101,10 @@ impl Part {
         }
     }
 
-    pub(super) fn update(&mut self, topic: &Arc<Topic>) {
+    pub(super) fn update(&mut self, topic: &Arc<Topic>, is_standby: bool) {
         if !Arc::ptr_eq(&self.topic, topic) {
-            (self.topic, self.terms) = (Arc::clone(topic), Terms::of(topic));
+            self.topic = Arc::clone(topic);
+            self.terms = Terms::of(topic, is_standby);
         }
         let stage = topic.mirrored.as_ref().map_or(Stage::Open, |copy| copy.stage);
         // The source may have lost records during a pause.
@@ -110,7 +119,7 @@ impl Part {
 }
 
 impl Terms {
-    fn of(topic: &Topic) -> Self {
+    fn of(topic: &Topic, is_standby: bool) -> Self {
         let source = topic.mirrored.as_ref().map(|copy| copy.source_settings()).unwrap_or_default();
         let retention =
             |settings: &highwater_metadata::TopicSettings| (settings.retention_ms(), settings.retention_bytes());
@@ -124,7 +133,7 @@ impl Terms {
             rules: Rules {
                 source_removes: source.is_compacted() || source.frees_records(),
                 copy_removes: topic.settings.frees_records(),
-                is_stream: source.stream_name().is_some(),
+                erases_absent: is_standby && source.stream_name().is_some(),
                 skips_unusable: false,
             },
             may_skip: is_removed_after_use || (is_unlimited && is_only_compacted),
@@ -156,9 +165,14 @@ impl Copier {
         part.step = Step::Busy;
         let is_standby = self.mirror.is_standby;
         let is_compacted = part.topic.settings.is_compacted();
+        let erases_absent = part.terms.rules.erases_absent;
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
                 handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
+            }
+            if erases_absent {
+                settled_end(&handle)?;
+                erase_at_end(&handle, term).await?;
             }
             cursor_at_end(&handle, is_compacted).await
         };
@@ -182,7 +196,7 @@ impl Copier {
         (part.step, part.number) = (Step::Busy, self.counter);
         let key = (id, part.number);
         let is_failover = part.topic.mirrored.as_ref().is_some_and(|copy| copy.is_failed_over);
-        let closed = close(self.service.clone(), part.handle.clone(), part.term, is_failover);
+        let closed = close(self.service.clone(), part.handle.clone(), part.term, part.terms.rules, is_failover);
         self.start_on(key, closed, move |copier, end| match (end, copier.part(key)) {
             (Ok(end), Some(part)) => {
                 part.step = Step::Closed;
@@ -221,12 +235,16 @@ async fn close(
     service: MirrorService,
     handle: PartitionHandle,
     term: Term,
+    rules: Rules,
     is_failover: bool,
 ) -> SourceResult<CopyEnd> {
     // A deposed leader would tell an old end.
     handle.resolve(Position::End).await.map_err(ApiError::from)?;
     let mut next = settled_end(&handle)?;
     let source_end = handle.source_end();
+    if rules.erases_absent && source_end.is_some() {
+        erase_at_end(&handle, term).await?;
+    }
     // The queues know messages up to the end of the source. Their offsets must not be given to other messages.
     while let Some(gap) = source_end
         .filter(|end| next < *end)

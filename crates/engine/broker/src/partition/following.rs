@@ -4,7 +4,8 @@
 
 use bytes::Bytes;
 use highwater_groups::deletion::Cause;
-use highwater_groups::queue::{Change, QueueRecord, QueuesImage, record};
+use highwater_groups::queue::erased::Erasure;
+use highwater_groups::queue::{Change, QueueRecord, QueuesImage, limits, record};
 use highwater_storage::EntryKind;
 use highwater_types::{Offset, OffsetRange, Term};
 
@@ -51,6 +52,18 @@ impl PartitionHandle {
         source_end: Offset,
     ) -> Result<(), DeleteError> {
         self.follow(term, source_end, move |ours| ours.saved_messages_of(&source)).await
+    }
+
+    /// Erases offsets for which the copy has no record, without waiting for the source's state.
+    ///
+    /// # Errors
+    /// When an entry was not committed in this term.
+    pub async fn follow_erasure(&self, term: Term, ranges: &[OffsetRange]) -> Result<(), DeleteError> {
+        let erase = |ranges: &[OffsetRange]| {
+            let erasure = Erasure { ranges: ranges.to_vec(), ..Erasure::default() };
+            QueueRecord::of_partition(Change::Erased { erasure })
+        };
+        self.commit_all(term, payloads(ranges.chunks(limits::REQUEST_ERASED_MAX).map(erase))).await
     }
 
     async fn follow(

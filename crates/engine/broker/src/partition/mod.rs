@@ -10,6 +10,7 @@
 //!        └──read───────────────────────────────────────────────────────────► Log, below the high watermark
 //! ```
 
+mod absent;
 mod compaction;
 mod counts;
 mod decode_batches;

@@ -174,6 +174,15 @@ impl Reader {
         if last_stable < high_watermark { last_stable.max(self.log_start()) } else { last_stable }
     }
 
+    /// Returns about how many bytes a range takes on disk.
+    pub(super) async fn bytes_within(&self, range: OffsetRange) -> Result<u64, ReadError> {
+        if range.is_empty() {
+            return Ok(0);
+        }
+        let log = self.log.clone();
+        self.cold.run(move || log.bytes_within(range)).await
+    }
+
     /// Reads in [`View::Committed`].
     pub(crate) async fn read(&self, request: ReadFrom) -> Result<ReadResult, ReadError> {
         let mut result = self.read_now(View::Committed, &request).await?;

@@ -12,6 +12,7 @@ use highwater_storage::{LogOptions, RetentionPolicy};
 use highwater_types::batch::{BatchHeader, ProducerStamp, ValidBatch, verify_crc};
 use highwater_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
+mod absent;
 mod ages;
 mod carried;
 mod closed_files;

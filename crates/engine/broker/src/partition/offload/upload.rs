@@ -76,12 +76,4 @@ impl Reader {
         // Retention does not wait for transactions.
         table.start_at_end(committed).min(table.last_stable(committed)).max(local_start)
     }
-
-    pub(super) async fn bytes_within(&self, range: OffsetRange) -> Result<u64> {
-        if range.is_empty() {
-            return Ok(0);
-        }
-        let log = self.log.clone();
-        Ok(self.cold.run(move || log.bytes_within(range)).await?)
-    }
 }
