@@ -12,11 +12,12 @@ def values(stream):
 
 
 def check_length(stream, expected):
-    assert values(stream) == expected
-    assert stream.redis.xlen(stream.name) == len(expected)
+    """Trim the entries one by one."""
     assert stream.redis.xtrim(stream.name, maxlen=len(expected), approximate=False) == 0
-    assert stream.redis.xtrim(stream.name, maxlen=1, approximate=False) == len(expected) - 1
-    assert values(stream) == expected[-1:]
+    while expected:
+        assert (values(stream), stream.redis.xlen(stream.name)) == (expected, len(expected))
+        expected = expected[1:]
+        assert stream.redis.xtrim(stream.name, maxlen=len(expected), approximate=False) == 1
 
 
 @pytest.mark.parametrize("keeps_first", [False, True])
@@ -55,8 +56,10 @@ def test_markers_and_aborted_or_deleted_entries_do_not_count_after_a_promotion(s
         there.write(jobs.name, [value], producer)
         end()
     jobs.redis.xdel(jobs.name, jobs.redis.xadd(jobs.name, {"value": "deleted"}))
+    there.write(jobs.name, ["a", "b", "deleted", "c"], there.producer(linger_ms=1_000))
+    jobs.redis.xdel(jobs.name, jobs.redis.xrange(jobs.name)[-2][0])
     jobs.send("last")
     mirror.run("create", f"{options} --from {source.address('kafka')}")
     mirror.catch_up()
     mirror.run("promote")
-    check_length(Stream(mirror.nodes, "jobs"), ["first", "committed", "last"])
+    check_length(Stream(mirror.nodes, "jobs"), ["first", "committed", "a", "b", "c", "last"])

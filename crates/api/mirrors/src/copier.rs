@@ -206,14 +206,14 @@ impl Copier {
                 own += u64::from(copy.stage.copies());
                 let mut part = before.remove(&id).filter(|part| part.term == led.term).unwrap_or_else(|| {
                     self.counter += 1;
-                    let part = Part::new(handle, led.term, topic, self.mirror.is_standby, self.counter, now);
+                    let part = Part::new(handle, led.term, topic, self.counter, now);
                     let mut progress = Progress::new(led.term, self.mirror.is_standby);
                     // The last leader may have skipped records.
                     progress.lacks_saved_messages = self.mirror.is_standby && part.terms.is_freed_by_queues;
                     board.partitions.insert(id, progress);
                     part
                 });
-                part.update(topic, self.mirror.is_standby);
+                part.update(topic);
                 self.parts.insert(id, part);
             }
         }

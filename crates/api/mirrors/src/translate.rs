@@ -58,8 +58,8 @@ pub(crate) struct Rules {
     pub(crate) source_removes: bool,
     /// The copy may have lost its last records.
     pub(crate) copy_removes: bool,
-    /// The copy erases the offsets without records, as the stream of a standby does. Any other counts them as holes.
-    pub(crate) erases_absent: bool,
+    /// Its copy erases the offsets without records. Any other counts them as holes.
+    pub(crate) is_stream: bool,
     /// An operator has accepted the loss of batches that cannot be stored here.
     pub(crate) skips_unusable: bool,
 }
@@ -143,7 +143,7 @@ fn next_batch(rest: &mut Bytes) -> Option<Bytes> {
 
 /// Returns the batches that continue the copy, or why the source does not continue it.
 pub(crate) fn translate(cursor: Cursor, fetched: &Fetched, rules: Rules, now: Timestamp) -> Result<Translated, Stop> {
-    let absent = if rules.erases_absent { Absent::Erased } else { Absent::Holes };
+    let absent = if rules.is_stream { Absent::Erased } else { Absent::Holes };
     let mut done = Translated { has_removed: cursor.from > cursor.next, cursor, batches: Vec::new() };
     let mut last_time = now;
     let copied_end = done.cursor.next;

@@ -1,17 +1,20 @@
-//! Erases the offsets for which the stream of a standby has no entry: deleted entries, markers, aborted records and gaps.
+//! Erases the offsets for which the copy of a stream has no entry: deleted entries, markers, aborted records and gaps.
 //!
 //! A stream counts its entries by what is erased, and `MAXLEN` trims by that count. The state of the source is not enough: it
-//! has only the deletions, and may not arrive before a failover.
+//! has only the deletions, reaches only a standby, and may not arrive before a failover.
 //!
 //! Invariant: only the last [`PART_BYTES`] of the log, or its last batch, can have such offsets that are not erased yet.
 
 use highwater_api_core::ApiError;
 use highwater_broker::partition::PartitionHandle;
+use highwater_groups::queue::amendment::Amended;
+use highwater_groups::queue::erased::Erasure;
+use highwater_groups::queue::limits;
 use highwater_types::batch::ValidBatch;
 use highwater_types::{Offset, Term};
 
 use super::partition::store;
-use crate::{MirrorService, SourceResult};
+use crate::{MirrorService, SourceResult, Trouble};
 
 const PART_BYTES: usize = 1 << 20;
 
@@ -43,7 +46,18 @@ pub(super) async fn erase_at_end(handle: &PartitionHandle, term: Term) -> Source
 
 async fn erase_from(handle: &PartitionHandle, term: Term, from: Offset) -> SourceResult<()> {
     let absent = handle.absent_offsets(from).await.map_err(ApiError::from)?;
-    Ok(handle.follow_erasure(term, &absent).await.map_err(ApiError::from)?)
+    if handle.source_end().is_some() {
+        return Ok(handle.follow_erasure(term, &absent).await.map_err(ApiError::from)?);
+    }
+    // The queues of any other copy decide for themselves.
+    for ranges in absent.chunks(limits::REQUEST_ERASED_MAX) {
+        let erasure = Erasure { ranges: ranges.to_vec(), ..Erasure::default() };
+        if handle.erase(erasure).await.map_err(ApiError::from)? == Amended::Full {
+            let max = limits::ERASED_RANGES_MAX;
+            return Err(Trouble::Local.with(format!("the stream lacks entries in {max} places; trim it at the source")));
+        }
+    }
+    Ok(())
 }
 
 /// A batch that is larger than [`PART_BYTES`] is a part by itself.

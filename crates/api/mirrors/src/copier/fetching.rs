@@ -261,7 +261,7 @@ impl Copier {
             if may_lack_tombstones {
                 service.change_mirror(&name, MirrorCommand::NoteMissedTombstones { topic: key.0.topic }).await?;
             }
-            if terms.rules.erases_absent {
+            if terms.rules.is_stream {
                 store_and_erase(&service, &handle, term, at, batches).await?;
             } else {
                 store(&service, &handle, term, at, batches).await?;

@@ -73,20 +73,13 @@ pub(super) struct Terms {
 }
 
 impl Part {
-    pub(super) fn new(
-        handle: PartitionHandle,
-        term: Term,
-        topic: &Arc<Topic>,
-        is_standby: bool,
-        number: u64,
-        now: Instant,
-    ) -> Self {
+    pub(super) fn new(handle: PartitionHandle, term: Term, topic: &Arc<Topic>, number: u64, now: Instant) -> Self {
         Self {
             handle,
             term,
             topic: Arc::clone(topic),
             stage: Stage::Paused,
-            terms: Terms::of(topic, is_standby),
+            terms: Terms::of(topic),
             number,
             step: Step::New,
             retry_at: now,
@@ -101,10 +94,10 @@ impl Part {
         }
     }
 
-    pub(super) fn update(&mut self, topic: &Arc<Topic>, is_standby: bool) {
+    pub(super) fn update(&mut self, topic: &Arc<Topic>) {
         if !Arc::ptr_eq(&self.topic, topic) {
             self.topic = Arc::clone(topic);
-            self.terms = Terms::of(topic, is_standby);
+            self.terms = Terms::of(topic);
         }
         let stage = topic.mirrored.as_ref().map_or(Stage::Open, |copy| copy.stage);
         // The source may have lost records during a pause.
@@ -119,7 +112,7 @@ impl Part {
 }
 
 impl Terms {
-    fn of(topic: &Topic, is_standby: bool) -> Self {
+    fn of(topic: &Topic) -> Self {
         let source = topic.mirrored.as_ref().map(|copy| copy.source_settings()).unwrap_or_default();
         let retention =
             |settings: &highwater_metadata::TopicSettings| (settings.retention_ms(), settings.retention_bytes());
@@ -133,7 +126,7 @@ impl Terms {
             rules: Rules {
                 source_removes: source.is_compacted() || source.frees_records(),
                 copy_removes: topic.settings.frees_records(),
-                erases_absent: is_standby && source.stream_name().is_some(),
+                is_stream: source.stream_name().is_some(),
                 skips_unusable: false,
             },
             may_skip: is_removed_after_use || (is_unlimited && is_only_compacted),
@@ -165,12 +158,12 @@ impl Copier {
         part.step = Step::Busy;
         let is_standby = self.mirror.is_standby;
         let is_compacted = part.topic.settings.is_compacted();
-        let erases_absent = part.terms.rules.erases_absent;
+        let is_stream = part.terms.rules.is_stream;
         let prepared = async move {
             if is_standby && handle.source_end().is_none() {
                 handle.follow_queues(term, QueuesImage::default(), Offset::ZERO).await.map_err(ApiError::from)?;
             }
-            if erases_absent {
+            if is_stream {
                 settled_end(&handle)?;
                 erase_at_end(&handle, term).await?;
             }
@@ -241,10 +234,10 @@ async fn close(
     // A deposed leader would tell an old end.
     handle.resolve(Position::End).await.map_err(ApiError::from)?;
     let mut next = settled_end(&handle)?;
-    let source_end = handle.source_end();
-    if rules.erases_absent && source_end.is_some() {
+    if rules.is_stream {
         erase_at_end(&handle, term).await?;
     }
+    let source_end = handle.source_end();
     // The queues know messages up to the end of the source. Their offsets must not be given to other messages.
     while let Some(gap) = source_end
         .filter(|end| next < *end)

@@ -54,7 +54,7 @@ impl PartitionHandle {
         self.follow(term, source_end, move |ours| ours.saved_messages_of(&source)).await
     }
 
-    /// Erases offsets for which the copy has no record, without waiting for the source's state.
+    /// Erases offsets for which a standby has no record, without waiting for the source's state.
     ///
     /// # Errors
     /// When an entry was not committed in this term.
