@@ -1,10 +1,10 @@
-//! Finds the offsets of a copied stream that have no entry and still count as one.
+//! Finds the offsets of a stream that have no entry and still count as one.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_groups::queue::RangeSet;
-use highwater_types::batch::{BatchHeader, each_key};
+use highwater_types::batch::{BatchHeader, RecordKey, each_key};
 use highwater_types::{Offset, OffsetRange};
 
 use super::PartitionHandle;
@@ -33,7 +33,12 @@ impl PartitionHandle {
             read.end = next_offset;
             for (header, batch) in batches {
                 read.start = read.start.min(header.base_offset);
-                present.extend(records_of(&header, batch).await?);
+                present.insert(OffsetRange::new(header.base_offset, header.next_offset()));
+                if header.is_compacted() {
+                    let decode = move |batches: Vec<Bytes>| Some(absent_in(&header, batches.first()?));
+                    let absent = decode_batches(vec![batch], decode).await.map_err(|_| ReadError::Stopped)?;
+                    absent.into_iter().flatten().for_each(|range| present.remove(range));
+                }
             }
         }
         let retained = OffsetRange::new(read.start.max(self.reader.log_start()), read.end);
@@ -56,18 +61,13 @@ impl PartitionHandle {
     }
 }
 
-/// Returns the offsets of the records in a batch. Readers are told of each offset of one that cannot be decoded.
-async fn records_of(header: &BatchHeader, batch: Bytes) -> Result<Vec<OffsetRange>, ReadError> {
-    let whole = vec![OffsetRange::new(header.base_offset, header.next_offset())];
-    if !header.is_compacted() {
-        return Ok(whole);
+/// Returns the offsets of a batch that have no record. Readers are told of each offset of one that cannot be decoded.
+pub(super) fn absent_in(header: &BatchHeader, batch: &[u8]) -> Vec<OffsetRange> {
+    let mut present = RangeSet::default();
+    let note =
+        |record: RecordKey<'_>| _ = present.insert(OffsetRange::new(record.offset, record.offset.saturating_add(1)));
+    if header.record_count > 0 && each_key(batch, note).is_err() {
+        return Vec::new();
     }
-    let decode = |batches: Vec<Bytes>| {
-        let mut records = Vec::new();
-        let single = |offset: Offset| OffsetRange::new(offset, offset.saturating_add(1));
-        each_key(batches.first()?, |record| records.push(single(record.offset))).ok()?;
-        Some(records)
-    };
-    let records = decode_batches(vec![batch], decode).await.map_err(|_| ReadError::Stopped)?;
-    Ok(records.unwrap_or(whole))
+    present.missing(OffsetRange::new(header.base_offset, header.next_offset())).collect()
 }

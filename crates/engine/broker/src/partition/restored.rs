@@ -65,18 +65,53 @@ pub(crate) fn records(manifest: &Manifest) -> OffsetRange {
 
 /// Returns the queues as they were stored.
 pub(crate) fn queues(manifest: &Manifest) -> Result<QueuesImage, DecodeError> {
-    if manifest.queues.is_empty() { Ok(QueuesImage::default()) } else { QueuesImage::from_bytes(&manifest.queues) }
+    decode_queues(&manifest.queues)
 }
 
-/// Returns the state before the gap that ends at `continues_at`, after the index of the last entry that it includes. It
-/// has the objects of `catalog`, which are none if the records are copied into the log.
-pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset) -> Result<(u64, Bytes), DecodeError> {
+pub(super) fn decode_queues(bytes: &Bytes) -> Result<QueuesImage, DecodeError> {
+    if bytes.is_empty() { Ok(QueuesImage::default()) } else { QueuesImage::from_bytes(bytes) }
+}
+
+/// Applies a change of the partition that no log entry has. The image keeps its revision, or gets the first one.
+pub(super) fn amend(queues: &mut QueuesImage, change: Change) {
+    let record = QueueRecord::of_partition(change);
+    if !queues.replay_entry(LogIndex::new(0), std::slice::from_ref(&record)) {
+        queues.replay(&record);
+    }
+}
+
+/// Returns the queues with which a partition continues. The stored ones are older than its first offset, its `outline` and the
+/// metadata, which says whether it `is_copy`.
+pub(crate) fn continued_queues(
+    manifest: &Manifest,
+    outline: &Manifest,
+    continues_at: Offset,
+    is_copy: bool,
+) -> Result<QueuesImage, DecodeError> {
+    let end = records(manifest).end;
+    let mut image = without(queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
+    image = without(image, OffsetRange::new(end, continues_at));
+    if !is_copy && image.source_end().is_some() {
+        // The standby has taken over since, and no mirror would release the queues again.
+        for (start, end) in &manifest.gaps {
+            image = without(image, OffsetRange::new(*start, *end));
+        }
+        amend(&mut image, Change::Following { source_end: None, delivered_below: Some(end) });
+    }
+    let last_id = queues(outline)?.erased().last_id();
+    if last_id > image.erased().last_id() {
+        amend(&mut image, Change::Erased { erasure: Erasure { last_id, ..Erasure::default() } });
+    }
+    Ok(image)
+}
+
+/// Returns the state before the gap, after the index of the last entry that it includes. It has the objects of `catalog`,
+/// which are none if the records are copied into the log.
+pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, image: QueuesImage) -> Result<(u64, Bytes), DecodeError> {
     let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
     let end = records(manifest).end;
     deleted_below.advance(manifest.log_start);
-    // The queues are older than the first offset, which a limit may have moved since.
-    let readable = without(self::queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
-    *queues.lock() = without(readable, OffsetRange::new(end, continues_at));
+    *queues.lock() = image;
     let index = queues.lock().revision().map_or(0, LogIndex::get);
     let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
     *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..catalog.clone() });

@@ -167,7 +167,8 @@ impl Source {
             copied.spans =
                 std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
         }
-        let (index, state) = restored::state(&manifest, &tiered, continues_at)?;
+        let queues = restored::continued_queues(&manifest, &outline, continues_at, topic.as_copy().is_some())?;
+        let (index, state) = restored::state(&manifest, &tiered, queues)?;
         let mut missing = folder.lost(&tiered, records.start).await?;
         missing
             .extend(without_gaps(OffsetRange::new(records.end, known), [&manifest.gaps[..], &outline.gaps].concat()));

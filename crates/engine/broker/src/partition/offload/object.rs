@@ -6,6 +6,7 @@ use highwater_types::{Offset, OffsetRange, Timestamp};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{OffloadError, Result};
+use crate::partition::absent::absent_in;
 use crate::partition::{ReadError, Reader};
 use crate::runtime::{PanicScope, blocking};
 
@@ -26,6 +27,8 @@ pub(super) struct Built {
     pub(super) object: ObjectBuilder,
     /// Set if compaction has removed something from its range.
     pub(super) is_compacted: bool,
+    /// With [`Content::All`], the offsets that its batches have no record for, without gaps.
+    pub(super) absent: Vec<OffsetRange>,
 }
 
 impl Reader {
@@ -49,6 +52,7 @@ impl Reader {
 
     fn build_object(&self, range: OffsetRange, content: Content, now: Timestamp) -> Result<Built> {
         let (mut object, mut is_compacted) = (ObjectBuilder::new(range.start), false);
+        let mut absent = Vec::new();
         // Retention removed these before this replica knew that the topic uses the bucket.
         skip_to(&mut object, self.log.state().log_start, now);
         let mut next = object.end();
@@ -62,7 +66,11 @@ impl Reader {
                 }
                 let header = stored.header;
                 next = header.next_offset();
-                is_compacted |= header.is_compacted() && !header.is_gap();
+                let is_sparse = header.is_compacted() && !header.is_gap();
+                is_compacted |= is_sparse;
+                if is_sparse && content == Content::All {
+                    absent.extend(absent_in(&header, &stored.batch));
+                }
                 let has_records = header.record_count > 0 && !header.is_control && stored.aborted_from.is_none();
                 if has_records || content == Content::All {
                     skip_to(&mut object, header.base_offset, header.max_timestamp);
@@ -74,7 +82,7 @@ impl Reader {
             }
         }
         skip_to(&mut object, next, Timestamp::default());
-        Ok(Built { object, is_compacted })
+        Ok(Built { object, is_compacted, absent })
     }
 }
 

@@ -6,13 +6,14 @@
 //! [`UploadedUntil`]: crate::restore::UploadedUntil
 
 use bytes::Bytes;
-use highwater_groups::queue::QueuesImage;
+use highwater_groups::queue::erased::Erasure;
+use highwater_groups::queue::{Change, QueuesImage};
 use highwater_tier::{Catalog, Folder, Manifest, TierError};
-use highwater_types::{LogIndex, Offset};
+use highwater_types::{LogIndex, Offset, OffsetRange};
 use tokio::time::Instant;
 
 use super::{Result, Round};
-use crate::partition::ReadError;
+use crate::partition::{ReadError, restored};
 use crate::restore::Pending;
 use crate::runtime::blocking;
 
@@ -38,6 +39,9 @@ pub(super) struct StoredState {
     pending: Pending<(Instant, Snapshot)>,
     /// The version and the time of the last snapshot.
     taken: Option<(Version, Instant)>,
+    /// The erased offsets that an object has no record for, each with the time of its upload. An earlier snapshot may lack
+    /// these erasures, and a restored stream would then count the offsets as entries.
+    absent: Vec<(Instant, OffsetRange)>,
 }
 
 impl StoredState {
@@ -53,8 +57,9 @@ impl Round<'_> {
         let Ok(folder) = self.handle.reader.folder() else { return Ok(()) };
         let uploaded_until = self.given.uploaded_until;
         let stored = &mut self.given.progress.stored;
-        if let Some((_, snapshot)) = stored.pending.take_ready(|(taken, _)| uploaded_until.covers(*taken)) {
+        if let Some((taken, snapshot)) = stored.pending.take_ready(|(taken, _)| uploaded_until.covers(*taken)) {
             stored.current = Some(snapshot);
+            stored.absent.retain(|(uploaded, _)| *uploaded >= taken);
         }
         let last = stored.taken;
         // The queues are read after the first offset, so they have the copies of the unfinished messages below it.
@@ -99,14 +104,38 @@ impl Round<'_> {
         stored.unwrap_or_default().max(available_from).min(reader.log_start())
     }
 
+    /// Notes the offsets that an uploaded object has no record for. Those that are not erased count as holes.
+    pub(super) fn note_absent(&mut self, absent: Vec<OffsetRange>) {
+        let now = self.handle.clock.instant();
+        let erased = self.handle.erased();
+        let trimmed = OffsetRange::new(Offset::ZERO, erased.below());
+        for range in absent {
+            let parts = erased.ranges().within(range).chain([range.intersection(trimmed)]);
+            self.given.progress.stored.absent.extend(parts.filter(|part| !part.is_empty()).map(|part| (now, part)));
+        }
+    }
+
     /// Returns the encoded queues for a manifest. The state must be loaded.
     pub(super) async fn stored_queues(&self) -> Result<Bytes> {
         let image = self.handle.queues.image();
-        match &self.given.progress.stored.current {
-            Some(current) if image.revision().is_some() => Ok(current.queues.clone()),
-            _ => encode(image).await,
+        let stored = &self.given.progress.stored;
+        let queues = match &stored.current {
+            Some(current) if image.revision().is_some() => current.queues.clone(),
+            _ => return encode(image).await,
+        };
+        if stored.absent.is_empty() {
+            return Ok(queues);
         }
+        let ranges = stored.absent.iter().map(|(_, range)| *range).collect();
+        Ok(blocking(move || with_erased(queues, ranges)).await.map_err(|_| ReadError::Stopped)?)
     }
+}
+
+/// Queues that a later release has stored may be unreadable here, and stay as they are.
+fn with_erased(queues: Bytes, ranges: Vec<OffsetRange>) -> Bytes {
+    let Ok(mut image) = restored::decode_queues(&queues) else { return queues };
+    restored::amend(&mut image, Change::Erased { erasure: Erasure { ranges, ..Erasure::default() } });
+    image.to_bytes()
 }
 
 async fn encode(image: QueuesImage) -> Result<Bytes> {

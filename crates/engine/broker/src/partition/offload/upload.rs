@@ -3,7 +3,7 @@
 use highwater_tier::{Folder, Name, Span, Step, TierError};
 use highwater_types::{Offset, OffsetRange};
 
-use super::object::{Content, OBJECT_BYTES};
+use super::object::{Built, Content, OBJECT_BYTES};
 use super::{GARBAGE_MAX, OffloadError, Result, Round};
 use crate::partition::{DeleteError, Reader};
 
@@ -32,8 +32,10 @@ impl Round<'_> {
             // Deleting the damaged records is the operator's way to let the uploads go on.
             self.commit(Step::Expire { below: log_start }).await?;
         }
-        let span = folder.upload(name, built?.object, now).await?;
+        let Built { object, absent, .. } = built?;
+        let span = folder.upload(name, object, now).await?;
         self.commit(Step::Add { span, metadata: self.given.metadata }).await?;
+        self.note_absent(absent);
         if span.end >= range.end {
             self.given.progress.uploaded_at = Some(looked_at);
         }

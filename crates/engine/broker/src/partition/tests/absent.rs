@@ -19,7 +19,7 @@ impl Running {
     }
 
     /// Copies a batch of four offsets that lacks its first and third record.
-    async fn copy_sparse(&self, record_bytes: usize) {
+    pub(super) async fn copy_sparse(&self, record_bytes: usize) {
         let sparse = retain(&batch(4, record_bytes, None), |record| record.offset.get() % 2 == 1).unwrap().unwrap();
         self.copy(ValidBatch::copy_of(sparse, Absent::Erased).unwrap()).await;
     }

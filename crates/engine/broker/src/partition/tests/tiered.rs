@@ -16,6 +16,7 @@ use crate::disk_gate::DiskGate;
 use crate::restore::UploadedUntil;
 
 mod copy;
+mod restored_queues;
 mod retention;
 
 const HOUR: Duration = Duration::from_hours(1);

@@ -40,14 +40,14 @@ impl Tiered {
 
     /// Returns the offsets of the records that a restore would have.
     async fn restored(&self) -> [u64; 2] {
-        let manifest = self.run.handle.reader.folder().unwrap().newest_manifest().await.unwrap().unwrap();
+        let manifest = self.manifest().await;
         let records = restored::records(&manifest);
         [records.start, records.end].map(Offset::get)
     }
 
     /// Returns the first message that a restore would deliver.
     async fn stored_start(&self) -> u64 {
-        let manifest = self.run.handle.reader.folder().unwrap().newest_manifest().await.unwrap().unwrap();
+        let manifest = self.manifest().await;
         QueuesImage::from_bytes(&manifest.queues).unwrap().queue(&group()).unwrap().start().get()
     }
 }
