@@ -1,7 +1,6 @@
 """What each protocol gets from the copy of a topic. The source is a node."""
 
 import json
-import shutil
 import subprocess
 import time
 
@@ -81,9 +80,7 @@ def test_a_copy_that_was_restored_from_a_bucket_names_that_cause(source, start, 
     copy(source, mirror, name)
     until("it is uploaded", lambda: list(tmp_path.glob("topics/*/0/manifests/*")))
     mirror.nodes.stop(1)
-    shutil.rmtree(mirror.nodes.folder / "node-1")
-    restore = [BINARY, "restore", "--from-bucket", "--config", mirror.nodes.folder / "node-1.toml", "--yes"]
-    subprocess.run(restore, check=True, capture_output=True)
+    mirror.nodes.restore()
     source.write(name, ["later"])
     mirror.nodes.start()
     assert "copy it again" in mirror.problem("a restore or a recovery of this cluster")

@@ -276,27 +276,48 @@ def test_a_deleted_queue_holds_up_no_promotion(start):
     assert queue.name not in mirror.nodes.command("topic list")
 
 
+def planned(nodes):
+    lines = nodes.rows("consume ticks --from start --exit-at-end")
+    return [datetime.fromisoformat(it["headers"]["highwater-planned-at"]).timestamp() for it in lines]
+
+
 def test_a_standby_runs_schedules_only_after_a_failover_and_repeats_no_occurrence(start):
     source, mirror = start(1), Mirror(start(1), "timed")
     source.command("topic create ticks --partitions 1")
     source.command("schedule set ticks tick --every 1s")
     mirror.run("create", f"--standby --from {source.address('kafka')}")
 
-    def planned():
-        lines = mirror.nodes.rows("consume ticks --from start --exit-at-end")
-        return [datetime.fromisoformat(it["headers"]["highwater-planned-at"]).timestamp() for it in lines]
-
     until("the schedule is copied", lambda: "tick " in mirror.nodes.command("schedule list"))
     until("its runs are copied", lambda: mirror.nodes.rows("schedule show ticks tick")[0]["stored"] >= 2)
     assert "standby" in mirror.nodes.rows("schedule show ticks tick")[0]["problem"]
     assert "standby" in mirror.nodes.command("schedule pause ticks tick", fails=True)
     # The standby has a record sooner than the progress of its schedule.
-    mirror.nodes.http(f"/v1/topics/ticks/0/messages?from={len(planned())}&wait=10s")
+    mirror.nodes.http(f"/v1/topics/ticks/0/messages?from={len(planned(mirror.nodes))}&wait=10s")
     source.kill(1)
-    copied = len(planned())
+    copied = len(planned(mirror.nodes))
     mirror.run("failover", "--yes")
     until("the schedule runs", lambda: mirror.nodes.rows("schedule show ticks tick")[0]["stored"] >= copied + 3)
-    times = planned()
+    times = planned(mirror.nodes)
+    assert times == [times[0] + number for number in range(len(times))]
+
+
+def test_a_restore_from_the_bucket_repeats_no_occurrence_either(start, tmp_path):
+    nodes = start(1, {"bucket.url": str(tmp_path), "bucket.interval": "1s", "topic.default_remote_storage": True})
+    topics = Topics(nodes.address("kafka"))
+    for topic in ("ticks", "open"):
+        topics.create(topic)
+    # An open transaction keeps the progress of the schedule out of the bucket.
+    producer = topics.producer(transactional_id="open")
+    producer.begin_transaction()
+    topics.write("open", ["undecided"], producer)
+    nodes.command("schedule set ticks tick --every 1s")
+    until("some occurrences are stored", lambda: len(planned(nodes)) >= 3)
+    nodes.stop(1)
+    nodes.restore()
+    nodes.start()
+    restored_at = time.time()
+    until("the schedule runs", lambda: planned(nodes)[-1] > restored_at)
+    times = planned(nodes)
     assert times == [times[0] + number for number in range(len(times))]
 
 

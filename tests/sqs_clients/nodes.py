@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import socket
 import subprocess
 import time
@@ -111,6 +112,11 @@ class Nodes:
         """Kill all nodes, and start them again."""
         self.kill(*self._running)
         self.start()
+
+    def restore(self) -> None:
+        """Replace the data of the only node, which must not run, by what its bucket has."""
+        shutil.rmtree(self.folder / "node-1")
+        self.command(f"restore --from-bucket --config {self.folder / 'node-1.toml'} --yes")
 
     def close(self) -> None:
         """End all nodes for good."""

@@ -1,5 +1,5 @@
-//! Finds the occurrences that the source of a standby had stored when it failed. A standby copies records sooner than notes, so
-//! its notes alone would have it store the last occurrences again.
+//! Finds the occurrences that were stored before a failover or a restore. A standby and a bucket get records sooner than notes,
+//! so the notes alone would have the last occurrences stored again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,8 @@ const READ_BYTES: usize = 1 << 20;
 /// Returns the notes that account for the copied messages of occurrences which seem to be due.
 pub(crate) async fn progress_in_log(basis: &Basis, agenda: &Agenda) -> Result<Vec<Note>> {
     let partition = &basis.replica.handle;
-    let end = partition.copied_below();
+    let restored_below = partition.gaps().last().map(|gap| gap.start).unwrap_or_default();
+    let end = partition.copied_below().max(restored_below);
     if end == Offset::ZERO {
         return Ok(Vec::new());
     }
