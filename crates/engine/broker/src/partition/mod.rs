@@ -83,6 +83,7 @@ pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
 pub use self::receipts::Receipts;
 pub use self::records::RecordsError;
 pub use self::remote::RemotePart;
+pub use self::restored::{EXPIRED_NOTE, EXPIRY_NOTE};
 pub use self::seals::SEAL_TIMEOUT;
 use self::seals::Seals;
 pub(crate) use self::seals::lift_overdue_seals;

@@ -7,7 +7,7 @@ use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{Change, DropCause, GroupId, Pause, Queue, QueueConfig, QueueRecord, QueuesImage};
 use highwater_tier::{Catalog, Manifest};
 use highwater_types::wire::{self, DecodeError};
-use highwater_types::{LogIndex, Offset, OffsetRange, RecordId};
+use highwater_types::{LogIndex, Offset, OffsetRange};
 
 use super::deletions::DeletedBelow;
 use super::state::{PartitionState, SharedProducers};
@@ -15,6 +15,21 @@ use super::transactions::{self, Transactions};
 use super::{PartitionHandle, ProducerLimits};
 use crate::queues::SharedQueues;
 use crate::raft::GroupState;
+
+/// The key of the note with the time at which a stream's topic is deleted.
+pub const EXPIRY_NOTE: Bytes = Bytes::from_static(b"e");
+/// The key of the note that this deletion has begun.
+pub const EXPIRED_NOTE: Bytes = Bytes::from_static(b"x");
+
+/// What the metadata says about a topic that is restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Open,
+    /// The copy of a mirror.
+    Copy,
+    /// It was deleted, and comes back open.
+    Deleted,
+}
 
 /// What a queue group has apart from its messages.
 #[derive(Debug)]
@@ -41,20 +56,23 @@ impl GroupSetup {
 impl PartitionHandle {
     /// Returns the manifest by which the partition comes back without records: its end, and empty queues.
     pub(crate) fn outline(&self) -> Manifest {
-        let (committed, mut queues) = (*self.reader.committed.borrow(), QueuesImage::default());
-        let (notes, last_id) = (self.notes().to_changes(), self.erased().last_id());
-        if !notes.is_empty() || last_id != RecordId::MIN {
-            let changes =
-                [Change::Noted { notes }, Change::Erased { erasure: Erasure { last_id, ..Erasure::default() } }];
-            queues.replay_entry(LogIndex::new(0), &changes.map(QueueRecord::of_partition));
-        }
-        for (index, (group, queue)) in (1..).map(LogIndex::new).zip(self.queues.image().queues()) {
-            queues.replay_entry(index, &GroupSetup::of(queue).records(group, committed));
-        }
-        let queues = queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
+        let committed = *self.reader.committed.borrow();
+        let queues = outline_of(&self.queues.image(), committed);
         let gaps = self.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect();
         Manifest { term: self.leadership().term.get(), committed, queues, gaps, ..Manifest::default() }
     }
+}
+
+/// Encodes the notes and the empty queues of an image. Its revision tells a restore whether they are newer than a manifest.
+fn outline_of(image: &QueuesImage, end: Offset) -> Bytes {
+    let Some(revision) = image.revision() else { return Bytes::new() };
+    let notes = image.notes().to_changes();
+    let erasure = Erasure { last_id: image.erased().last_id(), ..Erasure::default() };
+    let mut records = Vec::from([Change::Noted { notes }, Change::Erased { erasure }].map(QueueRecord::of_partition));
+    records.extend(image.queues().flat_map(|(group, queue)| GroupSetup::of(queue).records(group, end)));
+    let mut outline = QueuesImage::default();
+    outline.replay_entry(revision, &records);
+    outline.to_bytes()
 }
 
 /// Returns the offsets that come back.
@@ -81,28 +99,45 @@ pub(super) fn amend(queues: &mut QueuesImage, change: Change) {
 }
 
 /// Returns the queues with which a partition continues. The stored ones are older than its first offset, its `outline` and the
-/// metadata, which says whether it `is_copy`.
+/// metadata.
 pub(crate) fn continued_queues(
     manifest: &Manifest,
     outline: &Manifest,
     continues_at: Offset,
-    is_copy: bool,
+    role: Role,
 ) -> Result<QueuesImage, DecodeError> {
     let end = records(manifest).end;
     let mut image = without(queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
     image = without(image, OffsetRange::new(end, continues_at));
-    if !is_copy && image.source_end().is_some() {
+    if role != Role::Copy && image.source_end().is_some() {
         // The standby has taken over since, and no mirror would release the queues again.
         for (start, end) in &manifest.gaps {
             image = without(image, OffsetRange::new(*start, *end));
         }
         amend(&mut image, Change::Following { source_end: None, delivered_below: Some(end) });
     }
-    let last_id = queues(outline)?.erased().last_id();
+    let outline = queues(outline)?;
+    if outline.revision() > image.revision() {
+        take_settings(&mut image, &outline, records(manifest).start);
+    }
+    let last_id = outline.erased().last_id();
     if last_id > image.erased().last_id() {
         amend(&mut image, Change::Erased { erasure: Erasure { last_id, ..Erasure::default() } });
     }
+    if role == Role::Deleted && image.notes().get(&EXPIRY_NOTE).is_some() {
+        // It would be deleted again at once.
+        amend(&mut image, Change::Noted { notes: vec![(EXPIRY_NOTE, None), (EXPIRED_NOTE, None)] });
+    }
     Ok(image)
+}
+
+/// Settings need not wait for any records, and an old time to live would delete those that the newer one keeps. A group that
+/// the image lacks begins at `start`.
+fn take_settings(image: &mut QueuesImage, outline: &QueuesImage, start: Offset) {
+    amend(image, Change::Noted { notes: vec![(EXPIRY_NOTE, outline.notes().get(&EXPIRY_NOTE).cloned())] });
+    for (group, queue) in outline.queues() {
+        GroupSetup::of(queue).records(group, start).iter().for_each(|record| image.replay(record));
+    }
 }
 
 /// Returns the state before the gap, after the index of the last entry that it includes. It has the objects of `catalog`,

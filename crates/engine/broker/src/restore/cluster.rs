@@ -118,7 +118,8 @@ impl RestoreOptions {
 
     async fn read(&self) -> Result<ClusterPlan> {
         let (tier, clock, damaged) = (self.tier.clone(), self.clock.clone(), self.skips_damaged.then(Mutex::default));
-        let mut source = Source { tier, clock, skip: self.skip, damaged, outlines: BTreeMap::new() };
+        let mut source =
+            Source { tier, clock, skip: self.skip, is_of_deleted_topic: false, damaged, outlines: BTreeMap::new() };
         let copy = source.newest_copy(copies::METADATA).await?;
         let copy = copy.ok_or_else(|| RestoreError::NoCluster(self.tier.bucket().to_string()))?;
         let image = MetadataImage::from_bytes(&copy.state)?;

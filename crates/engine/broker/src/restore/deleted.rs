@@ -61,9 +61,15 @@ impl DeletedTopics {
         let age = Duration::from_millis(clock.now().ms_since(remains.deleted_at));
         tokio::time::sleep(LAST_UPLOADS_TIMEOUT.saturating_sub(age)).await;
         let damaged = skips_damaged.then(Mutex::default);
-        let source = Source { tier, clock, skip: SKIPPED_OFFSETS, damaged, outlines: BTreeMap::new() };
-        // The copy of a mirror comes back as an ordinary topic.
-        let plan = source.plan(&Arc::new(Topic { mirrored: None, ..Topic::clone(&remains.topic) })).await?;
+        let source = Source {
+            tier,
+            clock,
+            skip: SKIPPED_OFFSETS,
+            is_of_deleted_topic: true,
+            damaged,
+            outlines: BTreeMap::new(),
+        };
+        let plan = source.plan(&remains.topic).await?;
         plan.store_seeds(source.tier.bucket()).await?;
         let command = RemainsCommand::Restore { name, origin: plan.origin.clone() };
         let topic = self.controller.change_topic(Command::Remains { topic: remains.topic.id, command }).await?;

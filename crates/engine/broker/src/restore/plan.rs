@@ -15,7 +15,7 @@ use super::queue_groups::QueueGroups;
 use super::seed::Seed;
 use super::{CONCURRENT_MAX, RestoreError, Result};
 use crate::clock::Clock;
-use crate::partition::restored;
+use crate::partition::restored::{self, Role};
 
 /// The default length of the gap after the highest offset that the bucket knows.
 pub const SKIPPED_OFFSETS: u64 = 1_000_000_000;
@@ -98,6 +98,7 @@ pub(super) struct Source {
     pub(super) tier: Tier,
     pub(super) clock: Clock,
     pub(super) skip: u64,
+    pub(super) is_of_deleted_topic: bool,
     /// The damaged objects that were passed over; `None` if damage is an error.
     pub(super) damaged: Option<Mutex<Vec<String>>>,
     /// What nodes and groups knew of each partition, as a manifest without objects.
@@ -167,7 +168,7 @@ impl Source {
             copied.spans =
                 std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
         }
-        let queues = restored::continued_queues(&manifest, &outline, continues_at, topic.as_copy().is_some())?;
+        let queues = restored::continued_queues(&manifest, &outline, continues_at, self.role_of(topic))?;
         let (index, state) = restored::state(&manifest, &tiered, queues)?;
         let mut missing = folder.lost(&tiered, records.start).await?;
         missing
@@ -179,6 +180,13 @@ impl Source {
             known_term,
             seed: Seed { index, state, end: records.end, continues_at, made: self.clock.now(), copied },
         })
+    }
+
+    fn role_of(&self, topic: &Topic) -> Role {
+        if self.is_of_deleted_topic {
+            return Role::Deleted;
+        }
+        if topic.as_copy().is_some() { Role::Copy } else { Role::Open }
     }
 
     fn unless_damaged(&self, manifest: Result<Option<Manifest>, TierError>) -> Result<Option<Manifest>> {

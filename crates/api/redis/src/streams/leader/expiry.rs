@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use highwater_api_core::{ApiError, Result};
 use highwater_api_log::local_replica::LocalReplica;
+use highwater_broker::partition::{EXPIRED_NOTE, EXPIRY_NOTE};
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::notes::{Note, Notes};
 use highwater_types::{ErrorCode, Timestamp};
@@ -15,25 +16,22 @@ use crate::RedisService;
 use crate::streams::Condition;
 use crate::streams::calls::{Done, Expire};
 
-/// The note with the time of the deletion.
-const TIME: Bytes = Bytes::from_static(b"e");
-/// The note that the deletion has begun.
-const DOOMED: Bytes = Bytes::from_static(b"x");
 /// The most races that a change of notes may lose.
 const ROUNDS_MAX: usize = 1_000;
 
 pub(super) fn time_in(notes: &Notes) -> Option<Timestamp> {
-    Some(Timestamp::from_ms(i64::from_be_bytes(*notes.get(&TIME)?.first_chunk()?)))
+    Some(Timestamp::from_ms(i64::from_be_bytes(*notes.get(&EXPIRY_NOTE)?.first_chunk()?)))
 }
 
 /// Returns the note that sets or removes the time.
 pub(super) fn note_of(at: Option<Timestamp>) -> Note {
-    (TIME, at.map(|at| Bytes::copy_from_slice(&at.as_ms().to_be_bytes())))
+    (EXPIRY_NOTE, at.map(|at| Bytes::copy_from_slice(&at.as_ms().to_be_bytes())))
 }
 
 pub(super) fn is_due(notes: &Notes, now: Timestamp) -> bool {
     // A set may have got a member while it seemed to lose its last one.
-    notes.get(&DOOMED).is_some() || time_in(notes).is_some_and(|at| at <= now) && !super::values::is_in_use(notes, now)
+    notes.get(&EXPIRED_NOTE).is_some()
+        || time_in(notes).is_some_and(|at| at <= now) && !super::values::is_in_use(notes, now)
 }
 
 /// Deletes a topic that is due, and then fails as for an unknown one. Succeeds if it turns out not to be due.
@@ -43,7 +41,8 @@ pub(super) async fn delete(service: &RedisService, replica: &LocalReplica, now: 
         return Ok(());
     }
     let expected = vec![note_of(time_in(&notes))];
-    if replica.handle.write_notes(expected, vec![(DOOMED, Some(Bytes::new()))], false).await? == Amended::Outdated {
+    if replica.handle.write_notes(expected, vec![(EXPIRED_NOTE, Some(Bytes::new()))], false).await? == Amended::Outdated
+    {
         return Ok(());
     }
     service.delete_stream(replica.topic.id).await?;
@@ -73,7 +72,7 @@ impl Leader<'_> {
             };
             let is_set = conditions.iter().all(holds);
             let notes = Vec::from_iter(is_set.then(|| note_of(at)));
-            Ok(Plan { rests_on: vec![TIME], notes, reply: Done { is_done: is_set }, needs_room: false })
+            Ok(Plan { rests_on: vec![EXPIRY_NOTE], notes, reply: Done { is_done: is_set }, needs_room: false })
         };
         let reply = self.change_notes(&plan).await?;
         let times = self.service.clock.times();
@@ -99,7 +98,7 @@ impl Leader<'_> {
                 return Ok(reply);
             }
             let expected =
-                rests_on.into_iter().map(|key| (key.clone(), now.get(&key).cloned())).chain([(DOOMED, None)]);
+                rests_on.into_iter().map(|key| (key.clone(), now.get(&key).cloned())).chain([(EXPIRED_NOTE, None)]);
             match self.replica.handle.write_notes(expected.collect(), notes, needs_room).await? {
                 Amended::Outdated => delete(self.service, self.replica, self.service.clock.trusted()).await?,
                 Amended::Full => {
