@@ -153,7 +153,7 @@ proptest! {
         for (turn, (below, start, length)) in (0..).zip(steps) {
             let (below, range) = (below * turn / 3, OffsetRange::new(offset(start), offset(start + length)));
             let erasure = Erasure { below: offset(below), ranges: vec![range], ..Erasure::default() };
-            let (record, answer) = amendments.decide(Amendment::Erase { erasure, log_start: Offset::ZERO, holes: Holes::default(), memory: Default::default() });
+            let (record, answer) = amendments.decide(Amendment::Erase { erasure, log_start: Offset::ZERO, holes: Holes::default(), ranges_max: usize::MAX });
             let mut remove = |numbers: std::ops::Range<u64>| numbers.filter(|it| kept.remove(it)).count() as u64;
             prop_assert_eq!(answer, Amended::Erased { trimmed: remove(0..below), counts: vec![remove(start..start + length)] });
             image.replay(&record);

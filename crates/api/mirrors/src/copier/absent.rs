@@ -7,9 +7,6 @@
 
 use highwater_api_core::ApiError;
 use highwater_broker::partition::PartitionHandle;
-use highwater_groups::queue::amendment::Amended;
-use highwater_groups::queue::erased::Erasure;
-use highwater_groups::queue::limits;
 use highwater_types::batch::ValidBatch;
 use highwater_types::{Offset, Term};
 
@@ -18,18 +15,23 @@ use crate::{MirrorService, SourceResult, Trouble};
 
 const PART_BYTES: usize = 1 << 20;
 
-/// Appends batches like [`store`], and erases the offsets that they have no record for.
+/// Appends batches like [`store`], and erases the offsets that they have no record for. The copy is about to begin at `start`.
 pub(super) async fn store_and_erase(
     service: &MirrorService,
     handle: &PartitionHandle,
     term: Term,
     mut at: Offset,
     batches: Vec<ValidBatch>,
+    start: Offset,
 ) -> SourceResult<Offset> {
     if !batches.iter().any(|batch| batch.header().is_compacted()) {
         return store(service, handle, term, at, batches).await;
     }
     for part in parts(batches) {
+        // What is stored has to be erased, so the limit applies before that.
+        if let Some(max) = handle.reached_limit_of_erasures(start) {
+            return Err(Trouble::Local.with(format!("the stream lacks entries in {max} places; trim it at the source")));
+        }
         let from = at;
         at = store(service, handle, term, from, part).await?;
         erase_from(handle, term, from).await?;
@@ -50,14 +52,7 @@ async fn erase_from(handle: &PartitionHandle, term: Term, from: Offset) -> Sourc
         return Ok(handle.follow_erasure(term, &absent).await.map_err(ApiError::from)?);
     }
     // The queues of any other copy decide for themselves.
-    for ranges in absent.chunks(limits::REQUEST_ERASED_MAX) {
-        let erasure = Erasure { ranges: ranges.to_vec(), ..Erasure::default() };
-        if handle.erase(erasure).await.map_err(ApiError::from)? == Amended::Full {
-            let max = limits::ERASED_RANGES_MAX;
-            return Err(Trouble::Local.with(format!("the stream lacks entries in {max} places; trim it at the source")));
-        }
-    }
-    Ok(())
+    Ok(handle.erase_absent(&absent).await.map_err(ApiError::from)?)
 }
 
 /// A batch that is larger than [`PART_BYTES`] is a part by itself.

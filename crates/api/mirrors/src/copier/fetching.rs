@@ -262,7 +262,7 @@ impl Copier {
                 service.change_mirror(&name, MirrorCommand::NoteMissedTombstones { topic: key.0.topic }).await?;
             }
             if terms.rules.is_stream {
-                store_and_erase(&service, &handle, term, at, batches).await?;
+                store_and_erase(&service, &handle, term, at, batches, start.unwrap_or_default()).await?;
             } else {
                 store(&service, &handle, term, at, batches).await?;
             }

@@ -46,13 +46,39 @@ impl PartitionHandle {
         if erasure.below > Offset::ZERO && self.queues.dead_in_log(erasure.below) > 0 {
             Box::pin(self.save_dead_letters(erasure.below)).await;
         }
-        let log_start = self.reader.log_start();
-        let holes = self.unerased_holes();
         let memory = self.lowest_supply();
-        match self.queues.amend(Amendment::Erase { erasure, log_start, holes, memory }).await? {
+        match self.erase_within(erasure, memory.erased_ranges_max()).await? {
             Amended::Full if memory == Supply::Exhausted => Err(QueueError::NoQueueMemory),
             amended => Ok(amended),
         }
+    }
+
+    /// Erases offsets that have no record, also beyond the limit of ranges.
+    ///
+    /// # Errors
+    /// [`QueueError`].
+    pub async fn erase_absent(&self, ranges: &[OffsetRange]) -> Result<(), QueueError> {
+        for some in ranges.chunks(limits::REQUEST_ERASED_MAX) {
+            self.erase_within(Erasure { ranges: some.to_vec(), ..Erasure::default() }, usize::MAX).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the limit of erased ranges if those from an offset on have reached it. A standby has the limit of its source.
+    pub fn reached_limit_of_erasures(&self, from: Offset) -> Option<usize> {
+        let max = self.lowest_supply().erased_ranges_max();
+        let erased = self.erased();
+        if self.source_end().is_some() || erased.ranges().len() < max {
+            return None;
+        }
+        let kept = OffsetRange::new(from.max(self.reader.log_start()), Offset::MAX);
+        (erased.ranges().within(kept).count() >= max).then_some(max)
+    }
+
+    async fn erase_within(&self, erasure: Erasure, ranges_max: usize) -> Result<Amended, QueueError> {
+        let log_start = self.reader.log_start();
+        let holes = self.unerased_holes();
+        self.queues.amend(Amendment::Erase { erasure, log_start, holes, ranges_max }).await
     }
 
     async fn save_dead_letters(&self, below: Offset) {

@@ -8,7 +8,7 @@ use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use super::erased::{Erased, Erasure};
 use super::notes::{Note, Notes};
 use super::record::{Change, QueueRecord};
-use super::{Command, GroupId, Queue, QueuesImage, Supply, TrimCause, limits, results};
+use super::{Command, GroupId, Queue, QueuesImage, TrimCause, limits, results};
 
 /// A request to change a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,8 +19,8 @@ pub enum Amendment {
         log_start: Offset,
         /// The offsets that hold no record for other reasons.
         holes: Holes,
-        /// The lowest supply of the partition and its queues.
-        memory: Supply,
+        /// With so many erased ranges, no separate one is added.
+        ranges_max: usize,
     },
     /// Writes notes if the `expected` ones are as given.
     Note { expected: Vec<Note>, notes: Vec<Note> },
@@ -72,7 +72,9 @@ impl Amendments {
             Amendment::Evict { group, through } => {
                 return (QueueRecord { group, change: results::eviction(through) }, Amended::Noted);
             }
-            Amendment::Erase { erasure, log_start, holes, memory } => self.erase(erasure, log_start, &holes, memory),
+            Amendment::Erase { erasure, log_start, holes, ranges_max } => {
+                self.erase(erasure, log_start, &holes, ranges_max)
+            }
             Amendment::Note { expected, notes } => self.note(&expected, notes),
         };
         let (change, answer) = decided.unwrap_or_else(|refusal| (Change::Noted { notes: Vec::new() }, refusal));
@@ -84,7 +86,7 @@ impl Amendments {
         erasure: Erasure,
         log_start: Offset,
         holes: &Holes,
-        memory: Supply,
+        ranges_max: usize,
     ) -> Result<(Change, Amended), Amended> {
         let erased = &mut self.erased;
         let is_apart = |range: &OffsetRange| {
@@ -93,7 +95,7 @@ impl Amendments {
                     .ranges()
                     .overlaps(OffsetRange::new(range.start.saturating_sub(1), range.end.saturating_add(1)))
         };
-        if erased.ranges().len() >= memory.erased_ranges_max() && erasure.ranges.iter().any(is_apart) {
+        if erased.ranges().len() >= ranges_max && erasure.ranges.iter().any(is_apart) {
             return Err(Amended::Full);
         }
         let trimmed = erased.kept_count(OffsetRange::new(log_start, erasure.below), holes);
@@ -156,7 +158,7 @@ mod tests {
     fn erase(below: u64, offsets: &[u64]) -> Amendment {
         let ranges = offsets.iter().map(|at| OffsetRange::new(offset(*at), offset(at + 1))).collect();
         let erasure = Erasure { below: offset(below), ranges, ..Erasure::default() };
-        Amendment::Erase { erasure, log_start: offset(1), holes: Holes::default(), memory: Supply::Enough }
+        Amendment::Erase { erasure, log_start: offset(1), holes: Holes::default(), ranges_max: 10 }
     }
 
     #[test]

@@ -271,6 +271,19 @@ async fn the_marker_of_a_transaction_does_not_keep_the_erased_entries_behind_it(
 }
 
 #[tokio::test]
+async fn absent_offsets_are_erased_beyond_the_limit_and_a_later_start_makes_room() {
+    let tiered = Tiered::new("stream.name=jobs").await;
+    let handle = &tiered.run.handle;
+    let max = highwater_groups::queue::limits::ERASED_RANGES_MAX;
+    let odd = |number: u64| OffsetRange::new(offset(2 * number + 1), offset(2 * number + 2));
+    assert_eq!(handle.reached_limit_of_erasures(offset(0)), None);
+    let ranges = Vec::from_iter((0..).map(odd).take(max + 1));
+    handle.erase_absent(&ranges).await.unwrap();
+    assert_eq!(handle.erased().ranges().len(), max + 1);
+    assert_eq!([0, 2, 4].map(|from| handle.reached_limit_of_erasures(offset(from))), [Some(max), Some(max), None]);
+}
+
+#[tokio::test]
 async fn uploads_go_on_when_a_damaged_record_is_deleted() {
     let mut tiered = Tiered { others_lag: true, ..Tiered::new("").await };
     let mut damaged = batch(1, 20, None).to_vec();
