@@ -36,6 +36,7 @@ pub(crate) use self::deleted::LastRecords;
 pub use self::error::RestoreError;
 pub(crate) use self::pending::Pending;
 pub use self::plan::{PartitionPlan, SKIPPED_OFFSETS, TopicPlan};
+pub(crate) use self::queue_groups::QueueGroups;
 pub(crate) use self::seed::Seeding;
 pub(crate) use self::uploaded_until::UploadedUntil;
 pub(crate) use self::urgency::Urgency;

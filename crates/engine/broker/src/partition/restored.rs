@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_groups::queue::erased::Erasure;
-use highwater_groups::queue::{Change, DropCause, GroupId, Pause, Queue, QueueConfig, QueueRecord, QueuesImage};
+use highwater_groups::queue::{Change, DropCause, QueueRecord, QueuesImage};
 use highwater_tier::{Catalog, Manifest};
 use highwater_types::wire::{self, DecodeError};
 use highwater_types::{LogIndex, Offset, OffsetRange};
@@ -15,6 +15,7 @@ use super::transactions::{self, Transactions};
 use super::{PartitionHandle, ProducerLimits};
 use crate::queues::SharedQueues;
 use crate::raft::GroupState;
+use crate::restore::QueueGroups;
 
 /// The key of the note with the time at which a stream's topic is deleted.
 pub const EXPIRY_NOTE: Bytes = Bytes::from_static(b"e");
@@ -31,28 +32,6 @@ pub(crate) enum Role {
     Deleted,
 }
 
-/// What a queue group has apart from its messages.
-#[derive(Debug)]
-pub(crate) struct GroupSetup {
-    config: QueueConfig,
-    pub(crate) pause: Option<Pause>,
-    tenant_limits: Option<Change>,
-}
-
-impl GroupSetup {
-    pub(crate) fn of(queue: &Queue) -> Self {
-        Self { config: *queue.config(), pause: queue.pause().cloned(), tenant_limits: queue.copy_of_tenant_limits() }
-    }
-
-    /// Returns the records that create such a group.
-    pub(crate) fn records(&self, group: &GroupId, start: Offset) -> Vec<QueueRecord> {
-        let configured = Change::Configured { config: Box::new(self.config), start };
-        let paused = Change::Paused { pause: self.pause.clone() };
-        let changes = [configured, paused].into_iter().chain(self.tenant_limits.clone());
-        changes.map(|change| QueueRecord { group: group.clone(), change }).collect()
-    }
-}
-
 impl PartitionHandle {
     /// Returns the manifest by which the partition comes back without records: its end, and empty queues.
     pub(crate) fn outline(&self) -> Manifest {
@@ -65,14 +44,7 @@ impl PartitionHandle {
 
 /// Encodes the notes and the empty queues of an image. Its revision tells a restore whether they are newer than a manifest.
 fn outline_of(image: &QueuesImage, end: Offset) -> Bytes {
-    let Some(revision) = image.revision() else { return Bytes::new() };
-    let notes = image.notes().to_changes();
-    let erasure = Erasure { last_id: image.erased().last_id(), ..Erasure::default() };
-    let mut records = Vec::from([Change::Noted { notes }, Change::Erased { erasure }].map(QueueRecord::of_partition));
-    records.extend(image.queues().flat_map(|(group, queue)| GroupSetup::of(queue).records(group, end)));
-    let mut outline = QueuesImage::default();
-    outline.replay_entry(revision, &records);
-    outline.to_bytes()
+    if image.revision().is_some() { image.emptied(end).to_bytes() } else { Bytes::new() }
 }
 
 /// Returns the offsets that come back.
@@ -92,9 +64,12 @@ pub(super) fn decode_queues(bytes: &Bytes) -> Result<QueuesImage, DecodeError> {
 
 /// Applies a change of the partition that no log entry has. The image keeps its revision, or gets the first one.
 pub(super) fn amend(queues: &mut QueuesImage, change: Change) {
-    let record = QueueRecord::of_partition(change);
-    if !queues.replay_entry(LogIndex::new(0), std::slice::from_ref(&record)) {
-        queues.replay(&record);
+    amend_with(queues, &[QueueRecord::of_partition(change)]);
+}
+
+fn amend_with(queues: &mut QueuesImage, records: &[QueueRecord]) {
+    if !records.is_empty() && !queues.replay_entry(LogIndex::new(0), records) {
+        records.iter().for_each(|record| queues.replay(record));
     }
 }
 
@@ -103,11 +78,21 @@ pub(super) fn amend(queues: &mut QueuesImage, change: Change) {
 pub(crate) fn continued_queues(
     manifest: &Manifest,
     outline: &Manifest,
+    groups: &QueueGroups,
     continues_at: Offset,
     role: Role,
 ) -> Result<QueuesImage, DecodeError> {
-    let end = records(manifest).end;
-    let mut image = without(queues(manifest)?, OffsetRange::new(Offset::ZERO, manifest.log_start));
+    let OffsetRange { start, end } = records(manifest);
+    let outline = queues(outline)?;
+    let mut image = queues(manifest)?;
+    // Settings need not wait for any records, and an old time to live would delete those that the newer one keeps.
+    let newer = Some(&outline).filter(|outline| outline.revision() > image.revision());
+    let setup = groups.records_for(&image, newer, start);
+    amend_with(&mut image, &setup);
+    if let Some(newer) = newer {
+        amend(&mut image, Change::Noted { notes: vec![(EXPIRY_NOTE, newer.notes().get(&EXPIRY_NOTE).cloned())] });
+    }
+    image = without(image, OffsetRange::new(Offset::ZERO, manifest.log_start));
     image = without(image, OffsetRange::new(end, continues_at));
     if role != Role::Copy && image.source_end().is_some() {
         // The standby has taken over since, and no mirror would release the queues again.
@@ -115,10 +100,6 @@ pub(crate) fn continued_queues(
             image = without(image, OffsetRange::new(*start, *end));
         }
         amend(&mut image, Change::Following { source_end: None, delivered_below: Some(end) });
-    }
-    let outline = queues(outline)?;
-    if outline.revision() > image.revision() {
-        take_settings(&mut image, &outline, records(manifest).start);
     }
     let last_id = outline.erased().last_id();
     if last_id > image.erased().last_id() {
@@ -129,15 +110,6 @@ pub(crate) fn continued_queues(
         amend(&mut image, Change::Noted { notes: vec![(EXPIRY_NOTE, None), (EXPIRED_NOTE, None)] });
     }
     Ok(image)
-}
-
-/// Settings need not wait for any records, and an old time to live would delete those that the newer one keeps. A group that
-/// the image lacks begins at `start`.
-fn take_settings(image: &mut QueuesImage, outline: &QueuesImage, start: Offset) {
-    amend(image, Change::Noted { notes: vec![(EXPIRY_NOTE, outline.notes().get(&EXPIRY_NOTE).cloned())] });
-    for (group, queue) in outline.queues() {
-        GroupSetup::of(queue).records(group, start).iter().for_each(|record| image.replay(record));
-    }
 }
 
 /// Returns the state before the gap, after the index of the last entry that it includes. It has the objects of `catalog`,
@@ -179,7 +151,7 @@ pub(super) fn endings(queues: &QueuesImage, lost: OffsetRange) -> impl Iterator<
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::DeathCause;
+    use highwater_groups::queue::{DeathCause, GroupId};
     use highwater_types::Timestamp;
 
     use super::*;

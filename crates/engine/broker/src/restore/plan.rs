@@ -128,14 +128,11 @@ impl Source {
 
     pub(super) async fn plan(&self, topic: &Arc<Topic>) -> Result<TopicPlan> {
         let reads = topic.numbered_partitions().map(|(number, _)| self.stored(topic, number).boxed());
-        let mut stored = all(reads.collect()).await?;
+        let stored = all(reads.collect()).await?;
         let manifests = stored.iter().map(|partition| &partition.manifest);
         // The outlines wait for no uploads, so they may have newer groups.
         let groups = QueueGroups::of(manifests.chain(stored.iter().map(|partition| &partition.outline)))?;
-        for partition in &mut stored {
-            groups.add_missing(&mut partition.manifest)?;
-        }
-        let partitions = stored.into_iter().map(|partition| self.partition(topic, partition).boxed());
+        let partitions = stored.into_iter().map(|partition| self.partition(topic, &groups, partition).boxed());
         Ok(TopicPlan::new(topic, all(partitions.collect()).await?, &self.clock))
     }
 
@@ -156,7 +153,7 @@ impl Source {
         Ok(Stored { folder, manifest, is_copy, outline, known_term })
     }
 
-    async fn partition(&self, topic: &Topic, stored: Stored) -> Result<PartitionPlan> {
+    async fn partition(&self, topic: &Topic, groups: &QueueGroups, stored: Stored) -> Result<PartitionPlan> {
         let Stored { folder, manifest, is_copy, outline, known_term } = stored;
         let records = restored::records(&manifest);
         let earlier = topic.origin.as_ref().map(|origin| origin.continued_at).unwrap_or_default();
@@ -168,7 +165,7 @@ impl Source {
             copied.spans =
                 std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
         }
-        let queues = restored::continued_queues(&manifest, &outline, continues_at, self.role_of(topic))?;
+        let queues = restored::continued_queues(&manifest, &outline, groups, continues_at, self.role_of(topic))?;
         let (index, state) = restored::state(&manifest, &tiered, queues)?;
         let mut missing = folder.lost(&tiered, records.start).await?;
         missing

@@ -1,20 +1,30 @@
-//! Gives the partitions of a restored topic the same queue groups.
+//! Gives the partitions of a restored topic the same queue groups, with the newest settings that each has stored.
 //!
 //! Partitions are stored at different moments, so a new group may be in only some of them. The first partition decides
 //! whether a group exists, and a worker would create it there with the default settings.
 
 use std::collections::BTreeMap;
 
-use highwater_groups::queue::{GroupId, PausedBy, QueueRecord};
+use highwater_groups::queue::{
+    Change, GroupId, Pause, PausedBy, Queue, QueueConfig, QueueRecord, QueuesImage, TenantChange, TenantLimits,
+};
 use highwater_tier::Manifest;
-use highwater_types::LogIndex;
+use highwater_types::Offset;
 use highwater_types::wire::DecodeError;
 
-use crate::partition::restored::{self, GroupSetup};
+use crate::partition::restored;
 
 /// The queue groups of a topic, each as the first partition that has it has stored it.
 #[derive(Debug, Default)]
-pub(super) struct QueueGroups(BTreeMap<GroupId, GroupSetup>);
+pub(crate) struct QueueGroups(BTreeMap<GroupId, GroupSetup>);
+
+/// What a queue group has apart from its messages.
+#[derive(Debug)]
+struct GroupSetup {
+    config: QueueConfig,
+    pause: Option<Pause>,
+    tenant_limits: Option<Change>,
+}
 
 impl QueueGroups {
     pub(super) fn of<'a>(manifests: impl Iterator<Item = &'a Manifest>) -> Result<Self, DecodeError> {
@@ -32,17 +42,51 @@ impl QueueGroups {
         Ok(Self(groups))
     }
 
-    /// Adds the groups that a partition lacks. They begin at its first record, so they miss no message.
-    pub(super) fn add_missing(&self, manifest: &mut Manifest) -> Result<(), DecodeError> {
-        let mut image = restored::queues(manifest)?;
-        let start = restored::records(manifest).start;
-        let missing = self.0.iter().filter(|(group, _)| image.queue(group).is_none());
-        let records: Vec<QueueRecord> = missing.flat_map(|(group, setup)| setup.records(group, start)).collect();
-        if !records.is_empty() {
-            let index = image.revision().unwrap_or(LogIndex::new(0)).next();
-            image.replay_entry(index, &records);
-            manifest.queues = image.to_bytes();
+    /// Returns the records that give the `stored` queues of a partition the settings of its `newer` outline, and the groups
+    /// that they lack. Those begin at `start`, its first record, so they miss no message.
+    pub(crate) fn records_for(
+        &self,
+        stored: &QueuesImage,
+        newer: Option<&QueuesImage>,
+        start: Offset,
+    ) -> Vec<QueueRecord> {
+        let none = QueuesImage::default();
+        let newer = newer.unwrap_or(&none);
+        let mut records = Vec::new();
+        for (group, queue) in newer.queues() {
+            // The stored queue belongs to a deleted group with the same name.
+            let is_another = newer.deleted_by(group) > stored.revision();
+            let cleared =
+                stored.queue(group).map(|old| if is_another { Change::Deleted } else { reset_of_limits(old) });
+            records.extend(cleared.map(|change| QueueRecord { group: group.clone(), change }));
+            records.extend(GroupSetup::of(queue).records(group, start));
         }
-        Ok(())
+        for (group, setup) in &self.0 {
+            if stored.queue(group).is_none() && newer.queue(group).is_none() {
+                records.extend(setup.records(group, start));
+            }
+        }
+        records
     }
+}
+
+impl GroupSetup {
+    fn of(queue: &Queue) -> Self {
+        Self { config: *queue.config(), pause: queue.pause().cloned(), tenant_limits: queue.copy_of_tenant_limits() }
+    }
+
+    /// Returns the records that create such a group, or change one into it.
+    fn records(&self, group: &GroupId, start: Offset) -> Vec<QueueRecord> {
+        let configured = Change::Configured { config: Box::new(self.config), start };
+        let paused = Change::Paused { pause: self.pause.clone() };
+        let changes = [configured, paused].into_iter().chain(self.tenant_limits.clone());
+        changes.map(|change| QueueRecord { group: group.clone(), change }).collect()
+    }
+}
+
+/// Returns the change that removes the limits of all single tenants.
+fn reset_of_limits(queue: &Queue) -> Change {
+    let reset =
+        |tenant: &String| TenantChange { tenant: tenant.clone(), resets: true, limits: TenantLimits::default() };
+    Change::TenantsLimited { changes: queue.tenant_limits().keys().map(reset).collect() }
 }

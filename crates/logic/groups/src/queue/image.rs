@@ -379,6 +379,8 @@ pub struct QueuesImage {
     /// The value for queues that are created after a failover, because the source may have had them already.
     delivered_below: Offset,
     saved_in_log: Arc<saved_in_log::SavedInLog>,
+    /// The log entry that has last deleted a queue of each name, for the latest deletions.
+    deleted_by: BTreeMap<GroupId, LogIndex>,
 }
 
 impl QueueRecord {

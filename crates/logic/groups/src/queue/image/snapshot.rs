@@ -13,7 +13,7 @@ use crate::queue::results;
 message! {
     QueuesImage {
         revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4, erased = 5, notes = 6, source_end = 7,
-        saved_in_log = 8, delivered_below = 9,
+        saved_in_log = 8, delivered_below = 9, deleted_by = 10,
     }
 }
 

@@ -1,12 +1,13 @@
 //! The state with which a partition comes back while its stored queues are older than its records.
 
 use highwater_groups::queue::erased::Erasure;
-use highwater_groups::queue::{Command, GroupId, QueueConfig, QueuesImage};
+use highwater_groups::queue::{Command, GroupId, QueueConfig, QueuesImage, TenantChange, TenantLimits};
 use highwater_tier::Manifest;
 use highwater_types::RecordId;
 
 use super::*;
 use crate::partition::restored::Role;
+use crate::restore::QueueGroups;
 
 impl Tiered {
     pub(super) async fn manifest(&self) -> Manifest {
@@ -15,7 +16,8 @@ impl Tiered {
 
     async fn restored_queues(&self, role: Role) -> QueuesImage {
         let outline = self.run.handle.outline();
-        restored::continued_queues(&self.manifest().await, &outline, offset(100), role).unwrap()
+        restored::continued_queues(&self.manifest().await, &outline, &QueueGroups::default(), offset(100), role)
+            .unwrap()
     }
 }
 
@@ -76,7 +78,34 @@ async fn settings_and_new_groups_do_not_wait_for_other_partitions_and_are_not_ta
     check(tiered.restored_queues(Role::Open).await);
     tiered.others_lag = false;
     tiered.settle().await;
-    check(restored::continued_queues(&tiered.manifest().await, &older, offset(100), Role::Open).unwrap());
+    check(
+        restored::continued_queues(&tiered.manifest().await, &older, &QueueGroups::default(), offset(100), Role::Open)
+            .unwrap(),
+    );
+}
+
+#[tokio::test]
+async fn a_group_that_was_created_again_has_no_old_position_and_a_removed_limit_stays_away() {
+    let mut tiered = Tiered::new("").await;
+    let handle = tiered.run.handle.clone();
+    let [again, kept] = ["again", "kept"].map(|name| GroupId::new(name).unwrap());
+    let limit = |concurrency| {
+        vec![TenantChange { tenant: "a".into(), resets: true, limits: TenantLimits { rate: None, concurrency } }]
+    };
+    tiered.fill(1, Duration::ZERO).await;
+    for group in [&again, &kept] {
+        handle.queues().create_at(group, QueueConfig::default(), limit(Some(1)), offset(1)).await.unwrap();
+    }
+    tiered.fill(1, Duration::ZERO).await;
+    tiered.others_lag = true;
+    handle.queues().ask(&again, Command::Delete).await.unwrap();
+    handle.queues().create(&again, QueueConfig::default(), false).await.unwrap();
+    handle.queues().ask(&kept, Command::LimitTenants { changes: limit(None) }).await.unwrap();
+    tiered.fill(1, Duration::ZERO).await;
+    assert_eq!(restored::queues(&tiered.manifest().await).unwrap().queue(&kept).unwrap().tenant_limits().len(), 1);
+    let queues = tiered.restored_queues(Role::Open).await;
+    let state = |group| queues.queue(group).map(|queue| (queue.start(), queue.tenant_limits().len()));
+    assert_eq!([&again, &kept].map(state), [Some((offset(0), 0)), Some((offset(1), 0))]);
 }
 
 #[tokio::test]
