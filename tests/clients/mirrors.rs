@@ -124,5 +124,5 @@ fn groups_move_with_their_state() {
 
 #[test]
 fn copies_and_standbys_work_with_each_protocol() {
-    run_pytest("mirror_clients", &["test_copies.py", "test_standby.py", "test_streams.py"], |_| ());
+    run_pytest("mirror_clients", &["test_copies.py", "test_sets.py", "test_standby.py", "test_streams.py"], |_| ());
 }

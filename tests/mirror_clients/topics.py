@@ -121,6 +121,10 @@ class Topics:
         """Return the offset of that position."""
         return [position.offset for position in self.positions(name)]
 
+    def start(self, topic: str) -> int:
+        """Return the first offset of the first partition."""
+        return results(self.admin.list_offsets({TopicPartition(topic, 0): OffsetSpec.earliest()}))[0].offset
+
     def end(self, topic: str) -> int:
         """Return the end of the first partition."""
         return results(self.admin.list_offsets({TopicPartition(topic, 0): OffsetSpec.latest()}))[0].offset

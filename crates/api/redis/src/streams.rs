@@ -179,8 +179,22 @@ impl Stream {
     }
 
     /// Has the leader answer a call, for a queue group and a worker if there are names.
-    async fn call<C: StreamCall>(&self, names: Option<(GroupId, WorkerId)>, call: C) -> Result<Option<C::Reply>> {
-        let Some((worker, partition)) = self.prepare_call(names, C::RULES).await? else { return Ok(None) };
+    fn call<C: StreamCall>(
+        &self,
+        names: Option<(GroupId, WorkerId)>,
+        call: C,
+    ) -> impl Future<Output = Result<Option<C::Reply>>> {
+        self.call_with(C::RULES, names, call)
+    }
+
+    /// Does so by other rules than the call's own, which may choose another topic of the name.
+    async fn call_with<C: StreamCall>(
+        &self,
+        rules: Rules,
+        names: Option<(GroupId, WorkerId)>,
+        call: C,
+    ) -> Result<Option<C::Reply>> {
+        let Some((worker, partition)) = self.prepare_call(names, rules).await? else { return Ok(None) };
         match worker.call(partition, OnStream(call)).await {
             Ok(Enclosed(reply)) => Ok(Some(reply)),
             Err(error) => Box::pin(self.unless_deleted(worker.topic().id, error)).await.map(|()| None),

@@ -22,8 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Returns the notes that account for the copied messages of occurrences which seem to be due.
 pub(crate) async fn progress_in_log(basis: &Basis, agenda: &Agenda) -> Result<Vec<Note>> {
     let partition = &basis.replica.handle;
-    let restored_below = partition.gaps().last().map(|gap| gap.start).unwrap_or_default();
-    let end = partition.copied_below().max(restored_below);
+    let end = partition.inherited_below();
     if end == Offset::ZERO {
         return Ok(Vec::new());
     }

@@ -197,6 +197,11 @@ impl TopicSettings {
         if let Some(SettingValue::Text(name)) = self.0.get(&Setting::StreamName) { Some(name) } else { None }
     }
 
+    /// Returns whether the topic has the lock and the sorted set of a key in place of its stream.
+    pub fn stores_values(&self) -> bool {
+        self.stream_name().is_some_and(|name| name.ends_with(crate::queue_names::OF_VALUES))
+    }
+
     /// Returns the maximum size of a segment, in bytes.
     pub fn segment_bytes(&self) -> u64 {
         self.get(Setting::SegmentBytes).limit().unwrap_or(Setting::SegmentBytes.definition().max)

@@ -189,7 +189,10 @@ impl Copier {
         (part.step, part.number) = (Step::Busy, self.counter);
         let key = (id, part.number);
         let is_failover = part.topic.mirrored.as_ref().is_some_and(|copy| copy.is_failed_over);
-        let closed = close(self.service.clone(), part.handle.clone(), part.term, part.terms.rules, is_failover);
+        // The records of a sorted set are only its last additions, which mean nothing without the notes that a standby has.
+        let keeps_records = self.mirror.is_standby || !part.topic.settings.stores_values();
+        let closing = Closing { is_stream: part.terms.rules.is_stream, is_failover, keeps_records };
+        let closed = close(self.service.clone(), part.handle.clone(), part.term, closing);
         self.start_on(key, closed, move |copier, end| match (end, copier.part(key)) {
             (Ok(end), Some(part)) => {
                 part.step = Step::Closed;
@@ -223,19 +226,24 @@ fn settled_end(handle: &PartitionHandle) -> SourceResult<Offset> {
     (marks.committed == marks.log_end).then_some(marks.committed).ok_or_else(waiting)
 }
 
-/// Can be repeated by the next leader, with the same result.
-async fn close(
-    service: MirrorService,
-    handle: PartitionHandle,
-    term: Term,
-    rules: Rules,
+/// How the copy of a partition ends.
+struct Closing {
+    is_stream: bool,
     is_failover: bool,
-) -> SourceResult<CopyEnd> {
+    keeps_records: bool,
+}
+
+/// Can be repeated by the next leader, with the same result.
+async fn close(service: MirrorService, handle: PartitionHandle, term: Term, closing: Closing) -> SourceResult<CopyEnd> {
+    let Closing { is_stream, is_failover, keeps_records } = closing;
     // A deposed leader would tell an old end.
     handle.resolve(Position::End).await.map_err(ApiError::from)?;
     let mut next = settled_end(&handle)?;
-    if rules.is_stream {
+    if is_stream {
         erase_at_end(&handle, term).await?;
+    }
+    if !keeps_records {
+        handle.delete_below(next).await.map_err(ApiError::from)?;
     }
     let source_end = handle.source_end();
     // The queues know messages up to the end of the source. Their offsets must not be given to other messages.

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an answer that rests on no record of its own leaves only after a majority has confirmed this leader.
 
+mod additions;
 mod delete;
 mod expiry;
 mod groups;
@@ -55,6 +56,9 @@ pub(super) async fn answer<C: StreamCall>(of_queue: &queues::Leader<'_>, call: &
 impl Leader<'_> {
     /// Fails if the stream has expired.
     async fn prepare(&self, only_reads: bool) -> Result<()> {
+        if self.replica.topic.settings.stores_values() {
+            self.add_lacking().await?;
+        }
         let now = self.service.clock.times().for_expiry(self.replica.topic.created_at);
         if expiry::is_due(&self.replica.handle.notes(), now) {
             Box::pin(expiry::delete(self.service, self.replica, now)).await?;

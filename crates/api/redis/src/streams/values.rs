@@ -1,19 +1,21 @@
 //! The lock and the sorted set of a name, from any node.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_api_core::answer_places::Places;
 use highwater_api_core::{ApiError, Result};
+use highwater_api_relay::Proto;
 use highwater_types::Operation::{Describe, Read, Write};
-use highwater_types::{Operation, QuotaKind};
+use highwater_types::{ErrorCode, Operation, QuotaKind};
 
 use super::calls::{
-    CountMembers, ExtendLock, FindKind, FindMember, InsertMembers, Members, PopLowest, ReadLock, ReadLockReply,
-    ReleaseLock, RemoveMembers, StreamCall, TakeLock,
+    Add, Additions, CountMembers, ExtendLock, FindKind, FindMember, InsertMembers, Members, PopLowest, ReadLock,
+    ReadLockReply, ReleaseLock, RemoveMembers, StreamCall, TakeLock,
 };
-use super::{Kind, Lock, MemberRange, Stream, ValueKind};
+use super::{IdChoice, Kind, Lock, MemberRange, NewEntry, Stream, ValueKind};
 
 /// The most bytes of a token, or of the members in one request or answer.
 pub(super) const VALUE_BYTES_MAX: usize = 1 << 20;
@@ -67,7 +69,26 @@ impl Stream {
     pub fn insert_members(&self, members: Vec<(u64, Bytes)>, keeps_scores: bool) -> BoxFuture<'_, Result<u64>> {
         let bytes = members.iter().map(|(_, member)| member_bytes(member)).sum();
         let call = InsertMembers { members, keeps_scores };
-        Box::pin(async move { Ok(self.store("insert_members", bytes, call).await?.count) })
+        Box::pin(async move {
+            let reply = self.store("insert_members", bytes, call.clone()).await?;
+            // Also if nothing has changed, because the client may repeat a command that has failed at this point.
+            self.add_record(call.to_record()).await.map_err(|error| {
+                let text = format!("the set has the members, but a restore or a failover may lose them: {error}");
+                ApiError::new(ErrorCode::OutcomeUnknown, text)
+            })?;
+            Ok(reply.count)
+        })
+    }
+
+    /// Adds a record to the topic of the set. This is a call of its own, so that it follows a change of the leader.
+    async fn add_record(&self, value: Bytes) -> Result<()> {
+        let entry = NewEntry { id: IdChoice::Nothing {}, value, header: None, key: None };
+        let additions = Arc::new(Additions { entries: vec![entry], trim: None });
+        let reply = self.call_with(InsertMembers::RULES, None, Add { additions }).await?;
+        match reply.and_then(|reply| reply.failure) {
+            Some(Proto(failure)) => Err(ApiError::from_message(failure)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the number of members with scores from `min` to `max`.

@@ -18,8 +18,9 @@ impl PartitionHandle {
         self.queues.image().queues().any(|(group, _)| self.queues.is_open(group, offset))
     }
 
-    /// Returns the offset before which the records are those of a cluster from which this one has taken over.
-    pub fn copied_below(&self) -> Offset {
-        self.queues.with_image(|image| image.copied_below())
+    /// Returns the end of the records from before the last failover or restore. The notes may be older than these.
+    pub fn inherited_below(&self) -> Offset {
+        let restored_below = self.gaps().last().map(|gap| gap.start).unwrap_or_default();
+        self.queues.with_image(|image| image.copied_below()).max(restored_below)
     }
 }

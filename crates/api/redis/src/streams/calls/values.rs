@@ -1,7 +1,7 @@
 //! The calls about the lock and the sorted set of a key, and their replies.
 
 use bytes::Bytes;
-use highwater_types::message;
+use highwater_types::{message, wire};
 
 use crate::streams::types::{Lock, ValueKind};
 
@@ -59,13 +59,26 @@ pub(crate) struct ReadLockReply {
 message! { ReadLockReply { lock = 17 } }
 
 /// ZADD.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct InsertMembers {
     pub(crate) members: Vec<(u64, Bytes)>,
     pub(crate) keeps_scores: bool,
 }
 
 message! { InsertMembers { members = 1, keeps_scores = 2 } }
+
+impl InsertMembers {
+    const RECORD_FORMAT: u8 = 1;
+
+    /// Returns the value of the record that the topic of the set gets for this call.
+    pub(crate) fn to_record(&self) -> Bytes {
+        wire::encode(Self::RECORD_FORMAT, self)
+    }
+
+    pub(crate) fn from_record(value: &[u8]) -> Option<Self> {
+        wire::decode(Self::RECORD_FORMAT, value).ok()
+    }
+}
 
 /// ZCARD and ZCOUNT.
 #[derive(Debug)]

@@ -120,7 +120,13 @@ impl<'a> Log<'a> {
     }
 
     /// Returns the first records in a range, until there are `max`, or a page is full, or one has reached the id `last`.
-    async fn within(self, view: View, mut offsets: OffsetRange, max: usize, last: RecordId) -> Result<Vec<v1::Record>> {
+    pub(super) async fn within(
+        self,
+        view: View,
+        mut offsets: OffsetRange,
+        max: usize,
+        last: RecordId,
+    ) -> Result<Vec<v1::Record>> {
         let mut records = Vec::new();
         let mut bytes = 0;
         while records.len() < max

@@ -2,19 +2,21 @@
 
 use std::time::Duration;
 
+use highwater_api_core::Result;
 use highwater_api_log::local_replica::LocalReplica;
+use highwater_api_queues::LocalQueue;
 use highwater_types::PartitionId;
 use tokio::time::timeout;
 
-use super::{Log, expiry};
+use super::{Leader, Log, expiry};
 use crate::RedisService;
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The longest time for which a stream whose last entry is in the bucket delays the others.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest time for which a topic whose records are in the bucket delays the others.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RedisService {
-    /// Deletes the expired streams, and with a bucket notes the last ids of the others.
+    /// Deletes the expired streams and the old records of sorted sets. With a bucket, it also notes the last ids.
     pub async fn sweep_streams(self) {
         let mut advances = self.clock.advances();
         loop {
@@ -30,10 +32,33 @@ impl RedisService {
     }
 
     async fn sweep_stream(&self, replica: &LocalReplica, has_bucket: bool) {
-        let now = self.clock.times().for_expiry(replica.topic.created_at);
-        let is_kept = replica.check_leader().is_ok() && expiry::delete(self, replica, now).await.is_ok();
-        if is_kept && (has_bucket || replica.topic.settings.tiering().is_some()) {
-            let _noted_or_repeated = timeout(NOTE_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
+        if replica.check_leader().is_err() {
+            return;
         }
+        // A set that still lacks members may seem unused.
+        if replica.topic.settings.stores_values()
+            && !matches!(timeout(READ_TIMEOUT, self.sweep_set(replica)).await, Ok(Ok(true)))
+        {
+            return;
+        }
+        let now = self.clock.times().for_expiry(replica.topic.created_at);
+        let is_kept = expiry::delete(self, replica, now).await.is_ok();
+        if is_kept && (has_bucket || replica.topic.settings.tiering().is_some()) {
+            let _noted_or_repeated = timeout(READ_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
+        }
+    }
+
+    /// Returns whether the set has the members of all its records.
+    async fn sweep_set(&self, replica: &LocalReplica) -> Result<bool> {
+        if Log::of_stream(&replica.handle).length() == 0 {
+            return Ok(true);
+        }
+        let queue = LocalQueue::without_group(replica.handle.clone())?;
+        let leader = Leader { service: self, replica, queue: &queue };
+        let has_all = leader.add_lacking().await?;
+        if has_all {
+            leader.delete_old_additions().await?;
+        }
+        Ok(has_all)
     }
 }

@@ -1,10 +1,11 @@
-//! The lock and the sorted set of a name, in the notes of a partition without records.
+//! The lock and the sorted set of a name, in the notes of a partition.
 //!
 //! | key | value |
 //! |---|---|
 //! | `l` | the end of the lock, and its token |
 //! | `m`, the SHA-256 of a member | its score |
 //! | `s`, a score, a member | nothing |
+//! | `u` | an offset; see [`additions`](super::additions) |
 //!
 //! Numbers have 8 bytes, big-endian.
 
@@ -35,6 +36,17 @@ impl Leader<'_> {
         self.service.clock.now()
     }
 
+    async fn change_values<R>(&self, plan: &(dyn Fn(&Notes) -> Result<Plan<R>> + Sync)) -> Result<R> {
+        let with_offset = |notes: &Notes| {
+            let mut plan = plan(notes)?;
+            if !plan.notes.is_empty() {
+                plan.notes.extend(self.included_note(notes));
+            }
+            Ok(plan)
+        };
+        self.change_notes(&with_offset).await
+    }
+
     pub(in crate::streams) async fn find_kind(&self, _: &FindKind) -> Result<FindKindReply> {
         Ok(FindKindReply { kind: kind(&self.replica.handle.notes(), self.now()) })
     }
@@ -46,15 +58,15 @@ impl Leader<'_> {
     }
 
     pub(in crate::streams) async fn take_lock(&self, call: &TakeLock) -> Result<Done> {
-        self.change_notes(&|notes| Ok(lock(notes, &call.token, call.ms, self.now()))).await
+        self.change_values(&|notes| Ok(lock(notes, &call.token, call.ms, self.now()))).await
     }
 
     pub(in crate::streams) async fn release_lock(&self, call: &ReleaseLock) -> Result<Done> {
-        self.change_notes(&|notes| Ok(unlock(notes, &call.token, self.now()))).await
+        self.change_values(&|notes| Ok(unlock(notes, &call.token, self.now()))).await
     }
 
     pub(in crate::streams) async fn extend_lock(&self, call: &ExtendLock) -> Result<Done> {
-        self.change_notes(&|notes| Ok(extend(notes, &call.token, call.ms, call.is_added, self.now()))).await
+        self.change_values(&|notes| Ok(extend(notes, &call.token, call.ms, call.is_added, self.now()))).await
     }
 
     pub(in crate::streams) async fn read_lock(&self, _: &ReadLock) -> Result<ReadLockReply> {
@@ -62,7 +74,9 @@ impl Leader<'_> {
     }
 
     pub(in crate::streams) async fn insert_members(&self, call: &InsertMembers) -> Result<Counted> {
-        self.change_notes(&|notes| Ok(insert(notes, &call.members, call.keeps_scores))).await
+        // Its record would be refused afterwards.
+        self.replica.check_writable()?;
+        self.change_values(&|notes| Ok(insert(notes, &call.members, call.keeps_scores))).await
     }
 
     pub(in crate::streams) async fn count_members(&self, call: &CountMembers) -> Result<Counted> {
@@ -72,7 +86,7 @@ impl Leader<'_> {
     }
 
     pub(in crate::streams) async fn pop_members(&self, call: &PopLowest) -> Result<Members> {
-        self.change_notes(&|notes| pop_lowest(notes, call.count, self.now())).await
+        self.change_values(&|notes| pop_lowest(notes, call.count, self.now())).await
     }
 
     pub(in crate::streams) async fn select_members(&self, range: &MemberRange) -> Result<Members> {
@@ -85,7 +99,7 @@ impl Leader<'_> {
     }
 
     pub(in crate::streams) async fn remove_members(&self, call: &RemoveMembers) -> Result<Counted> {
-        self.change_notes(&|notes| Ok(remove(notes, &call.members, self.now()))).await
+        self.change_values(&|notes| Ok(remove(notes, &call.members, self.now()))).await
     }
 }
 
@@ -159,7 +173,7 @@ fn members(notes: &Notes, min: u64) -> impl Iterator<Item = (u64, Bytes)> {
     })
 }
 
-fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan<Counted> {
+pub(super) fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan<Counted> {
     let mut scores = BTreeMap::new();
     for (score, member) in members {
         scores.entry(member).and_modify(|first| *first = if keeps_scores { *first } else { *score }).or_insert(*score);
