@@ -291,6 +291,38 @@ fn delivered_by_three_partitions(config: QueueConfig) -> usize {
 }
 
 #[test]
+fn a_change_of_a_rate_keeps_the_tokens_that_are_left() {
+    let of_queue = |rate: &str| QueueConfig { rate: rate.parse().unwrap(), ..QueueConfig::default() };
+    let of_tenants = |rate: &str| QueueConfig { tenant_rate: rate.parse().unwrap(), ..QueueConfig::default() };
+    for config in [&of_queue as &dyn Fn(&str) -> QueueConfig, &of_tenants] {
+        for (taken, rate, expected) in [
+            (50, "1/h:50", 0),
+            (50, "1/h:10", 0),
+            (50, "9/s:99", 0),
+            (30, "1/h:50", 20),
+            (30, "1/h:10", 10),
+            (0, "1/h:70", 70),
+        ] {
+            let mut leader = Leader::new(config("60/m:50"), 0);
+            leader.log_end = 500;
+            let acquire = |leader: &mut Leader, max| match leader.ask(Command::Acquire {
+                worker: worker(),
+                max,
+                terms: Default::default(),
+            }) {
+                Answer::Acquire(acquired) => acquired.leases.len(),
+                other => panic!("{other:?}"),
+            };
+            if taken > 0 {
+                assert_eq!(acquire(&mut leader, taken), taken);
+            }
+            leader.ask(Command::Configure { config: Box::new(config(rate)) });
+            assert_eq!(acquire(&mut leader, 100), expected, "{rate} after {taken}");
+        }
+    }
+}
+
+#[test]
 fn partitions_share_the_limits_of_the_queue() {
     let rate = "100/s".parse().unwrap();
     assert_eq!(delivered_by_three_partitions(QueueConfig { rate, ..QueueConfig::default() }), 999 + 10);

@@ -60,6 +60,7 @@ mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_types::queue::QueueRate;
 use highwater_types::{Offset, Timestamp};
 
 use super::command::{Answer, Command, Context, Decision};
@@ -104,6 +105,8 @@ pub struct LeaseTable {
     tenants: Tenants,
     /// The tokens for the rate of the whole queue.
     bucket: Bucket,
+    /// The rate at which that fills.
+    rate: QueueRate,
     /// True if a worker has got all the leases that the queue allowed since the last report of the usage.
     has_reached_limit: bool,
     /// The time until which a worker that has asked for only some of the messages counts as present.
@@ -168,6 +171,7 @@ impl LeaseTable {
             slots: Slots::default(),
             tenants: Tenants::new(View { queue, context }),
             bucket: Bucket::default(),
+            rate: queue.config().rate,
             has_reached_limit: false,
             selective_until: Moment::default(),
             evicted: BTreeSet::new(),

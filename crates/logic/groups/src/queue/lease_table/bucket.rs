@@ -66,10 +66,17 @@ impl Bucket {
         later(self.full_at_ns, now)
     }
 
-    /// Changes the pace, so that tokens which were taken at a slower one do not leave the bucket emptier than empty.
-    pub(super) fn change_pace(&mut self, pace: Option<Pace>, now: Moment) {
-        let latest_ns = pace.map_or(0, |pace| Self::emptied(now, pace).full_at_ns);
-        self.full_at_ns = self.full_at_ns.min(latest_ns);
+    /// Changes the pace. The bucket keeps its tokens, as far as they fit, and a full one stays full.
+    pub(super) fn change_pace(&mut self, old: Option<Pace>, new: Option<Pace>, now: Moment) {
+        let missing_ns = self.full_at_ns.saturating_sub(ns(now));
+        let Some((old, new)) = old.zip(new).filter(|_| missing_ns > 0) else {
+            *self = Self::default();
+            return;
+        };
+        let filled_ns = old.time_to_fill_ns().saturating_sub(missing_ns);
+        let whole_ns = filled_ns / old.interval_ns * new.interval_ns;
+        let part_ns = (filled_ns % old.interval_ns).saturating_mul(new.interval_ns) / old.interval_ns;
+        self.full_at_ns = ns(now) + new.time_to_fill_ns().saturating_sub(whole_ns + part_ns);
     }
 }
 

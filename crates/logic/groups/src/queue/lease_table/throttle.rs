@@ -109,7 +109,8 @@ impl LeaseTable {
 
     /// Applies the limits of the committed queue.
     pub(super) fn apply_limits(&mut self, view: View<'_>) {
-        self.bucket.change_pace(view.pace(), view.now());
+        let old_rate = std::mem::replace(&mut self.rate, view.config().rate);
+        self.bucket.change_pace(Pace::of(old_rate, view.context.share), view.pace(), view.now());
         self.tenants.apply_limits(view);
     }
 }

@@ -62,9 +62,9 @@ impl Tenants {
     /// Applies the limits of the committed queue.
     pub(in crate::queue::lease_table) fn apply_limits(&mut self, view: View<'_>) {
         self.advance(view);
-        self.rules = Rules::of(view.queue);
+        let old = std::mem::replace(&mut self.rules, Rules::of(view.queue));
         for state in self.states.iter_mut() {
-            state.bucket.change_pace(self.rules.for_tenant(state.id).pace, self.now);
+            state.bucket.change_pace(old.for_tenant(state.id).pace, self.rules.for_tenant(state.id).pace, self.now);
         }
         self.reindex_all();
     }
