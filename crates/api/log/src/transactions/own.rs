@@ -25,7 +25,7 @@ const LARGE_TIMEOUT_MS: u32 = 30_000;
 const RETRY_TIME: Duration = Duration::from_secs(4);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The transactional producers of this node that are not in use.
+/// The transactional producers of this node that are not in use. The last one is used next.
 #[derive(Debug)]
 pub(crate) struct OwnProducers(Mutex<Vec<OwnProducer>>);
 
@@ -41,6 +41,13 @@ impl OwnProducers {
     pub(crate) fn new(count: usize) -> Self {
         let producer = |number| OwnProducer { number, instance: None, timeout_ms: TIMEOUT_MS };
         Self(Mutex::new((0..count).rev().map(producer).collect()))
+    }
+
+    /// One that could not be started comes last, because its transaction may wait for a partition that others do not need.
+    fn give_back(&self, producer: OwnProducer) {
+        let mut idle = self.idle();
+        let place = if producer.instance.is_some() { idle.len() } else { 0 };
+        idle.insert(place, producer);
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<OwnProducer>> {
@@ -61,14 +68,14 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut producer = self.producer;
         if producer.instance.is_some() {
-            return self.node.state().own_producers.idle().push(producer);
+            return self.node.state().own_producers.give_back(producer);
         }
         let node = self.node.clone();
         let id = std::mem::take(&mut self.id);
         let permit = self.permit.take();
         self.node.shutdown.spawn(async move {
             producer.instance = node.start_own_producer(&id, producer.timeout_ms).await.ok();
-            node.state().own_producers.idle().push(producer);
+            node.state().own_producers.give_back(producer);
             drop(permit);
         });
     }
@@ -177,4 +184,21 @@ fn unknown(cause: &impl std::fmt::Display) -> ApiError {
         "it is not known whether the transaction with the acks and the published records is committed: {cause}"
     );
     ApiError::new(ErrorCode::OutcomeUnknown, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::{ProducerEpoch, ProducerId};
+
+    use super::*;
+
+    #[test]
+    fn a_producer_that_could_not_be_started_is_used_last() {
+        let producers = OwnProducers::new(3);
+        let [started, stuck] = [(); 2].map(|()| producers.idle().pop().unwrap());
+        let instance = Some(Producer { id: ProducerId::new(1), epoch: ProducerEpoch::new(0) });
+        producers.give_back(OwnProducer { instance, ..started });
+        producers.give_back(stuck);
+        assert!(producers.idle().iter().rev().map(|producer| producer.number).eq([0, 2, 1]));
+    }
 }

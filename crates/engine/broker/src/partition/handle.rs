@@ -172,7 +172,10 @@ impl PartitionHandle {
         let Transaction { producer, number, .. } = *transaction;
         let marker = Marker { producer: producer.id, epoch: producer.epoch, number, is_commit };
         let batch = marker.to_batch(self.clock.now()).map_err(|_| AppendError::NoTransaction)?;
-        self.append_from(Conditions::default(), batch, Acks::Quorum, None).await?.await.map(drop)
+        // Like a move, it helps to free a full disk: readers and the next transaction of its producer wait for it.
+        let room = super::Room { is_move: self.replica().check_room().is_err(), guard: None };
+        let conditions = Conditions { room, ..Conditions::default() };
+        self.append_from(conditions, batch, Acks::Quorum, None).await?.await.map(drop)
     }
 
     /// Returns the queue messages at the `requested` offsets (sorted), in order, until they add up to `bytes_max`, and

@@ -91,6 +91,19 @@ async fn readers_stop_before_an_open_transaction_and_skip_an_aborted_one_also_af
 }
 
 #[tokio::test]
+async fn a_transaction_ends_in_a_topic_that_refuses_records() {
+    let (running, open, refused) = (Running::new().await, transaction(1, 1), transaction(2, 1));
+    running.write("a=1", Some(&open)).await.unwrap();
+    running.write("b=2", None).await.unwrap();
+    let topic = TopicId::from_bytes(running.handle.reader.log.key().group());
+    running.handle.disk_gate.set_full_topics([topic].into());
+    assert_eq!(running.write("c=3", Some(&refused)).await.unwrap_err().code(), ErrorCode::DiskFull);
+    running.handle.end_transaction(&refused, false).await.unwrap();
+    running.handle.end_transaction(&open, true).await.unwrap();
+    assert_eq!(running.seen(View::Committed).await, "0:a=1 1:b=2");
+}
+
+#[tokio::test]
 async fn a_late_batch_opens_nothing_and_a_late_marker_ends_nothing() {
     let (running, first, second) = (Running::new().await, transaction(1, 1), transaction(1, 2));
     // The marker is still in flight when the batch arrives.
