@@ -1,5 +1,7 @@
 """A standby and a bucket get the state of a sorted set later than the records that have filled it."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from clients import connect
@@ -11,6 +13,11 @@ from topics import Topics
 
 def members(nodes):
     return connect(nodes, 1).zrange("later", 0, -1, withscores=True)
+
+
+def topic_of_set(nodes):
+    (topic,) = (it["topic"] for it in nodes.rows("topic list")[0] if "later" in it["topic"])
+    return topic
 
 
 def with_bucket(start, tmp_path):
@@ -45,16 +52,17 @@ def test_a_restore_has_the_additions_and_waits_with_the_removals(start, tmp_path
     client = connect(nodes, 1)
     client.zadd("later", {"passing": 4, "moved": 5})
     client.zadd("later", {"old": 9, "new": 6}, nx=True)
-    client.zrem("later", "passing")
+    client.zrem("later", "passing", "old")
+    client.zadd("later", {"old": 3}, nx=True)
     client.zadd("created", {"job": 1})
     restore(nodes)
-    assert members(nodes) == [("old", 2), ("passing", 4), ("moved", 5), ("new", 6)]
+    assert members(nodes) == [("old", 3), ("passing", 4), ("moved", 5), ("new", 6)]
     client = connect(nodes, 1)
     assert client.zpopmin("created") == [("job", 1)]
 
     assert client.zrem("later", "passing", "new") == 2
     nodes.restart()
-    assert members(nodes) == [("old", 2), ("moved", 5)]
+    assert members(nodes) == [("old", 3), ("moved", 5)]
     assert connect(nodes, 1).zcard("created") == 0
 
 
@@ -83,8 +91,7 @@ def test_a_failover_has_a_member_whose_record_is_copied(start):
     mirror.pause(jobs.name)
     jobs.send("holds the state back")
     jobs.redis.zadd("later", {"new": 3})
-    (topic,) = (it["name"] for it in mirror.status()["topics"] if "later" in it["name"])
-    mirror.reach(2, topic=topic)
+    mirror.reach(2, topic=topic_of_set(source))
     assert members(mirror.nodes) == [("old", 2)]
     source.kill(1)
     mirror.run("failover", "--yes")
@@ -104,11 +111,43 @@ def test_a_removed_member_does_not_return_with_a_failover(start, options, expect
     assert members(mirror.nodes) == expected
 
 
-def test_the_records_of_a_set_are_deleted_while_its_members_stay(start):
-    nodes = start(1)
-    connect(nodes, 1).zadd("later", {"job": 1})
-    (topic,) = (it["topic"] for it in nodes.rows("topic list")[0] if "later" in it["topic"])
-    topics = Topics(nodes.address("kafka"))
-    assert (topics.start(topic), topics.end(topic)) == (0, 1)
-    until("the record is deleted", lambda: topics.start(topic) == 1, seconds=120)
-    assert members(nodes) == [("job", 1)]
+def test_a_standby_that_has_missed_deleted_records_saves_the_members(start):
+    source, mirror = start(1), Mirror(start(1), "main")
+    jobs, there = Stream(source, "jobs"), Topics(source.address("kafka"))
+    jobs.declare()
+    jobs.redis.zadd("later", {"old": 1, "moved": 2})
+    topic = topic_of_set(source)
+    mirror.run("create", f"--standby --from {there.address}")
+    mirror.catch_up()
+    for name in (jobs.name, topic):
+        mirror.pause(name)
+    jobs.send("holds the state back")
+    jobs.redis.zadd("later", {"new": 3, "moved": 4})
+    until("the records are deleted", lambda: there.start(topic) == 2, seconds=120)
+    assert members(source) == [("old", 1), ("new", 3), ("moved", 4)]
+    copy = connect(mirror.nodes, 1)
+    size = copy.memory_usage("later")
+    mirror.run("resume", topic)
+    until("the members are saved", lambda: copy.memory_usage("later") > size)
+    assert members(mirror.nodes) == [("old", 1), ("moved", 2)]
+    source.kill(1)
+    mirror.run("failover", "--yes")
+    assert members(mirror.nodes) == [("old", 1), ("new", 3), ("moved", 4)]
+
+
+def test_a_member_that_was_removed_before_its_record_was_stored_does_not_return(start):
+    source, mirror = start(1), Mirror(start(1), "main")
+    client = connect(source, 1)
+    mirror.run("create", f"--standby --from {source.address('kafka')}")
+    mirror.catch_up()
+    with ThreadPoolExecutor() as pool:
+        for number in range(8):
+            key = f"later-{number}"
+            client.zadd(key, {"stays": 2})
+            adding = pool.submit(connect(source, 1).zadd, key, {"job": 1})
+            while not client.zrem(key, "job"):
+                assert not adding.done() or adding.result() == 1
+            adding.result()
+    mirror.catch_up()
+    mirror.run("promote")
+    assert [connect(mirror.nodes, 1).zrange(f"later-{number}", 0, -1) for number in range(8)] == [["stays"]] * 8

@@ -278,9 +278,9 @@ impl TopicSettings {
         self.retention_queues() != QueueRetention::None || self.stream_name().is_some()
     }
 
-    /// Returns whether it loses finished records only in whole segments, so that a copy seldom misses some.
+    /// Returns whether a copy seldom misses freed records, and finds the unfinished ones among them in the state of the queues.
     pub fn is_freed_by_queues(&self) -> bool {
-        self.frees_records() && self.stream_name().is_none()
+        self.frees_records() && (self.stream_name().is_none() || self.stores_values())
     }
 }
 

@@ -107,6 +107,9 @@ impl Leader<'_> {
             // The entries are stored in any case, and the next trim catches up.
             let _not_led = Box::pin(trim::after_add(self.service, self.replica, trim)).await;
         }
+        if self.replica.topic.settings.stores_values() {
+            additions::after_record(self.service, self.replica);
+        }
         let failure = failure.map(|error| Proto(retry_here(error).to_message()));
         Ok(AddReply { added, failure })
     }

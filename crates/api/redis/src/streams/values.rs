@@ -12,8 +12,8 @@ use highwater_types::Operation::{Describe, Read, Write};
 use highwater_types::{ErrorCode, Operation, QuotaKind};
 
 use super::calls::{
-    Add, Additions, CountMembers, ExtendLock, FindKind, FindMember, InsertMembers, Members, PopLowest, ReadLock,
-    ReadLockReply, ReleaseLock, RemoveMembers, StreamCall, TakeLock,
+    Add, Additions, CountMembers, Counted, ExtendLock, FindKind, FindMember, InsertMembers, Members, PopLowest,
+    ReadLock, ReadLockReply, ReleaseLock, RemoveMembers, StreamCall, TakeLock,
 };
 use super::{IdChoice, Kind, Lock, MemberRange, NewEntry, Stream, ValueKind};
 
@@ -70,13 +70,19 @@ impl Stream {
         let bytes = members.iter().map(|(_, member)| member_bytes(member)).sum();
         let call = InsertMembers { members, keeps_scores };
         Box::pin(async move {
-            let reply = self.store("insert_members", bytes, call.clone()).await?;
+            let Counted { count } = self.store("insert_members", bytes, call.clone()).await?;
+            // A restored set may still have a member from before its removal, with the score of that time.
+            let are_all_new = count == call.members.len() as u64;
+            let record = InsertMembers { keeps_scores: keeps_scores && !are_all_new, ..call }.to_record();
             // Also if nothing has changed, because the client may repeat a command that has failed at this point.
-            self.add_record(call.to_record()).await.map_err(|error| {
-                let text = format!("the set has the members, but a restore or a failover may lose them: {error}");
-                ApiError::new(ErrorCode::OutcomeUnknown, text)
-            })?;
-            Ok(reply.count)
+            match self.add_record(record).await {
+                Ok(()) => Ok(count),
+                Err(error) if keeps_scores && count == 0 => Err(error),
+                Err(error) => {
+                    let text = format!("the set has the members, but a restore or a failover may lose them: {error}");
+                    Err(ApiError::new(ErrorCode::OutcomeUnknown, text))
+                }
+            }
         })
     }
 

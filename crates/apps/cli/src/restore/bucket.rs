@@ -95,7 +95,8 @@ fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
         let is_left_out = !is_uploaded && partitions.iter().all(|plan| plan.records.is_empty());
         if is_left_out {
             let reason = if topic.settings.is_compacted() { "remote.log.copy.disable" } else { "no tiered storage" };
-            report.notes.push(format!("topic {name} comes back empty, because it has {reason}"));
+            let how = if topic.settings.stores_values() { "may lack recent members" } else { "comes back empty" };
+            report.notes.push(format!("topic {name} {how}, because it has {reason}"));
         }
         for (partition, plan) in (0..).zip(partitions) {
             for offsets in &plan.missing {

@@ -9,7 +9,7 @@ use highwater_groups::queue::{Change, QueueRecord, QueuesImage, limits, record};
 use highwater_storage::EntryKind;
 use highwater_types::{Offset, OffsetRange, Term};
 
-use super::{DeleteError, PartitionHandle, restored};
+use super::{DeleteError, MEMBER_NOTES, PartitionHandle, SAVED_MEMBER_NOTES, keys_beginning_with, restored};
 use crate::runtime::blocking;
 
 /// The size from which no further record joins an entry.
@@ -41,7 +41,7 @@ impl PartitionHandle {
         self.follow(term, source_end, move |ours| ours.changes_toward(&source, log_end)).await
     }
 
-    /// Takes only the new queues of such a source and the records that are saved from its log, and finishes no message.
+    /// Takes only the new queues of such a source and what it has saved from its log, and finishes no message.
     ///
     /// # Errors
     /// When an entry was not committed in this term.
@@ -51,7 +51,10 @@ impl PartitionHandle {
         source: QueuesImage,
         source_end: Offset,
     ) -> Result<(), DeleteError> {
-        self.follow(term, source_end, move |ours| ours.saved_messages_of(&source)).await
+        self.follow(term, source_end, move |ours| {
+            [ours.saved_messages_of(&source), saved_members(ours, &source)].concat()
+        })
+        .await
     }
 
     /// Erases offsets for which a standby has no record, without waiting for the source's state.
@@ -107,6 +110,18 @@ impl PartitionHandle {
         }
         Ok(())
     }
+}
+
+/// Returns the records that save the new members of the source's sorted set. They go when its state is adopted.
+fn saved_members(ours: &QueuesImage, source: &QueuesImage) -> Vec<QueueRecord> {
+    let mut records = Vec::new();
+    for (key, value) in source.notes().range(keys_beginning_with(MEMBER_NOTES)) {
+        let saved: Bytes = [SAVED_MEMBER_NOTES].into_iter().chain(key.iter().skip(1).copied()).collect();
+        if ours.notes().get(key).is_none() && ours.notes().get(&saved).is_none() {
+            records.push(QueueRecord::of_partition(Change::Noted { notes: vec![(saved, Some(value.clone()))] }));
+        }
+    }
+    records
 }
 
 fn payloads(records: impl Iterator<Item = QueueRecord>) -> Vec<Bytes> {

@@ -12,15 +12,10 @@ use highwater_types::{LogIndex, Offset, OffsetRange};
 use super::deletions::DeletedBelow;
 use super::state::{PartitionState, SharedProducers};
 use super::transactions::{self, Transactions};
-use super::{PartitionHandle, ProducerLimits};
+use super::{EXPIRED_NOTE, EXPIRY_NOTE, PartitionHandle, ProducerLimits};
 use crate::queues::SharedQueues;
 use crate::raft::GroupState;
 use crate::restore::QueueGroups;
-
-/// The key of the note with the time at which a stream's topic is deleted.
-pub const EXPIRY_NOTE: Bytes = Bytes::from_static(b"e");
-/// The key of the note that this deletion has begun.
-pub const EXPIRED_NOTE: Bytes = Bytes::from_static(b"x");
 
 /// What the metadata says about a topic that is restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

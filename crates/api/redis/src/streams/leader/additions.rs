@@ -3,12 +3,17 @@
 //!
 //! Invariant: the notes include the records before the offset in [`INCLUDED`]. After a failover or a restore, that note stays
 //! behind until the later records are added again.
+//!
+//! A standby that finds records deleted saves the members of the source's set in their place. They are added first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_api_core::Result;
-use highwater_broker::partition::View;
+use highwater_api_log::local_replica::LocalReplica;
+use highwater_api_queues::LocalQueue;
+use highwater_broker::partition::{SAVED_MEMBER_NOTES, View, keys_beginning_with};
 use highwater_groups::queue::limits::NOTES_BYTES_MAX;
 use highwater_groups::queue::notes::{Note, Notes};
 use highwater_proto::v1;
@@ -16,8 +21,9 @@ use highwater_types::{Offset, OffsetRange, RecordId};
 
 use super::expiry::Plan;
 use super::log::offset_of;
-use super::values::insert;
-use super::{Leader, trim};
+use super::values::{insert, member_at};
+use super::{Leader, Log, trim};
+use crate::RedisService;
 use crate::streams::calls::InsertMembers;
 use crate::streams::values::{VALUE_BYTES_MAX, member_bytes};
 use crate::streams::{Keep, References, Trim};
@@ -26,6 +32,8 @@ use crate::streams::{Keep, References, Trim};
 const INCLUDED: Bytes = Bytes::from_static(b"u");
 /// The time for which a record is kept, so that a standby can copy it. A bucket gets deleted records too.
 const KEPT_MS: i64 = 60_000;
+/// The time after a record by which a removal that has overlapped with it is committed.
+const OVERLAP_MAX: Duration = Duration::from_millis(100);
 /// The most records that one step adds again.
 const RECORDS_MAX: usize = 1_000;
 
@@ -38,11 +46,46 @@ fn note_of(included_below: Offset) -> Note {
     (INCLUDED, Some(Bytes::copy_from_slice(&included_below.get().to_be_bytes())))
 }
 
+/// Adds the members that a set lacks, and deletes its old records. Returns whether it lacks none.
+pub(super) async fn look_after(service: &RedisService, replica: &LocalReplica) -> Result<bool> {
+    let queue = LocalQueue::without_group(replica.handle.clone())?;
+    let leader = Leader { service, replica, queue: &queue };
+    if !leader.add_lacking().await? {
+        return Ok(false);
+    }
+    if Log::of_stream(&replica.handle).length() > 0 {
+        leader.include_records(replica.handle.watermarks().committed).await?;
+        leader.delete_old_records().await?;
+    }
+    Ok(true)
+}
+
+/// Notes soon that the set includes a new record, unless a later change does. Its members may have been removed before it
+/// was stored, and would come back even after an orderly stop.
+pub(super) fn after_record(service: &RedisService, replica: &LocalReplica) {
+    let end = replica.handle.watermarks().committed;
+    let node = service.as_node();
+    let replica = replica.clone();
+    service.shutdown.spawn_background(async move {
+        tokio::time::sleep(OVERLAP_MAX).await;
+        let included = async {
+            let queue = LocalQueue::without_group(replica.handle.clone())?;
+            Leader { service: &node, replica: &replica, queue: &queue }.include_records(end).await
+        };
+        let _left_to_the_sweep = replica.handle.scope().run(included).await;
+    });
+}
+
 impl Leader<'_> {
+    /// A copy has to stay as its source makes it.
+    fn is_copy(&self) -> bool {
+        self.replica.topic.as_copy().is_some() || self.replica.handle.source_end().is_some()
+    }
+
     /// Returns the records from before a failover or a restore that the notes may lack.
     fn lacking(&self, notes: &Notes) -> Option<OffsetRange> {
         let handle = &self.replica.handle;
-        if self.replica.topic.as_copy().is_some() || handle.source_end().is_some() {
+        if self.is_copy() {
             return None;
         }
         let start = included_below(notes).max(handle.watermarks().log_start);
@@ -56,8 +99,22 @@ impl Leader<'_> {
         (end > included_below(notes) && self.lacking(notes).is_none()).then(|| note_of(end))
     }
 
+    /// Writes that note by itself, unless it has reached `end`.
+    async fn include_records(&self, end: Offset) -> Result<()> {
+        if included_below(&self.replica.handle.notes()) >= end {
+            return Ok(());
+        }
+        let plan = |notes: &Notes| Ok(Plan { notes: Vec::from_iter(self.included_note(notes)), ..Plan::default() });
+        Box::pin(self.change_notes(&plan)).await
+    }
+
     /// Adds the members that the notes may lack. Returns false if the set is full, and the rest has to wait for removals.
     pub(super) async fn add_lacking(&self) -> Result<bool> {
+        while saved_keys(&self.replica.handle.notes()).next().is_some() && !self.is_copy() {
+            if !Box::pin(self.change_notes(&|notes| Ok(plan_for_saved(notes)))).await? {
+                return Ok(false);
+            }
+        }
         while let Some(lacking) = self.lacking(&self.replica.handle.notes()) {
             if !Box::pin(self.add_first_of(lacking)).await? {
                 return Ok(false);
@@ -85,12 +142,51 @@ impl Leader<'_> {
     }
 
     /// Deletes the old records. The notes must lack none.
-    pub(super) async fn delete_old_additions(&self) -> Result<()> {
+    async fn delete_old_records(&self) -> Result<()> {
         let ms = u64::try_from(self.service.clock.now().as_ms().saturating_sub(KEPT_MS)).unwrap_or(0);
         let keep = Keep::From { id: RecordId { ms, sequence: 0 } };
         trim::trim(self.service, self.replica, Trim { keep, lazy_max: None, references: References::Keep }).await?;
         Ok(())
     }
+}
+
+fn saved_keys(notes: &Notes) -> impl Iterator<Item = &Bytes> {
+    notes.range(keys_beginning_with(SAVED_MEMBER_NOTES)).map(|(key, _)| key)
+}
+
+/// Returns the plan that adds the first saved members. Its reply tells whether the set has room.
+fn plan_for_saved(notes: &Notes) -> Plan<bool> {
+    let mut plan = Plan::default();
+    let mut members = Vec::new();
+    let mut bytes = 0;
+    for key in saved_keys(notes) {
+        bytes += member_bytes(key);
+        if bytes > VALUE_BYTES_MAX && !plan.notes.is_empty() {
+            break;
+        }
+        members.extend(member_at(key));
+        plan.rests_on.push(key.clone());
+        plan.notes.push((key.clone(), None));
+    }
+    add_to(&mut plan, notes, &members, false);
+    if_it_fits(plan, notes)
+}
+
+fn add_to(plan: &mut Plan<bool>, notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) {
+    let part = insert(notes, members, keeps_scores);
+    plan.rests_on.extend(part.rests_on);
+    plan.notes.extend(part.notes);
+}
+
+/// Returns the plan with the reply true, or one that changes nothing.
+fn if_it_fits(plan: Plan<bool>, notes: &Notes) -> Plan<bool> {
+    // The growth is right only if no key is repeated.
+    let distinct = Vec::from_iter(BTreeMap::from_iter(plan.notes));
+    let growth = notes.growth(&distinct);
+    if growth > 0 && notes.bytes() + growth > NOTES_BYTES_MAX {
+        return Plan::default();
+    }
+    Plan { notes: distinct, reply: true, ..plan }
 }
 
 /// The members of some records, with no more bytes than one command may have.
@@ -131,19 +227,13 @@ impl Joined {
 
     /// The reply tells whether the set has room.
     fn plan(&self, notes: &Notes) -> Plan<bool> {
-        let mut plan =
-            Plan { rests_on: vec![INCLUDED], notes: vec![note_of(self.end)], needs_room: false, reply: true };
+        let mut plan = Plan { rests_on: vec![INCLUDED], notes: vec![note_of(self.end)], ..Plan::default() };
         for keeps_scores in [false, true] {
             let members = self.members.iter().filter(|(_, (_, keeps))| *keeps == keeps_scores);
             let members: Vec<_> = members.map(|(member, (score, _))| (*score, member.clone())).collect();
-            let part = insert(notes, &members, keeps_scores);
-            plan.rests_on.extend(part.rests_on);
-            plan.notes.extend(part.notes);
+            add_to(&mut plan, notes, &members, keeps_scores);
         }
-        if notes.bytes() + notes.growth(&plan.notes) > NOTES_BYTES_MAX {
-            return Plan::default();
-        }
-        plan
+        if_it_fits(plan, notes)
     }
 }
 

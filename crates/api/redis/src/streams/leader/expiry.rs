@@ -9,7 +9,7 @@ use highwater_api_log::local_replica::LocalReplica;
 use highwater_broker::partition::{EXPIRED_NOTE, EXPIRY_NOTE};
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::notes::{Note, Notes};
-use highwater_types::{ErrorCode, Timestamp};
+use highwater_types::{ErrorCode, Offset, Timestamp};
 
 use super::Leader;
 use crate::RedisService;
@@ -40,6 +40,9 @@ pub(super) async fn delete(service: &RedisService, replica: &LocalReplica, now: 
     if !is_due(&notes, now) {
         return Ok(());
     }
+    if notes.get(&EXPIRED_NOTE).is_none() && is_needed_for_restore(replica) {
+        return Ok(());
+    }
     let expected = vec![note_of(time_in(&notes))];
     if replica.handle.write_notes(expected, vec![(EXPIRED_NOTE, Some(Bytes::new()))], false).await? == Amended::Outdated
     {
@@ -47,6 +50,13 @@ pub(super) async fn delete(service: &RedisService, replica: &LocalReplica, now: 
     }
     service.delete_stream(replica.topic.id).await?;
     Err(ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' has expired", replica.topic.name)))
+}
+
+/// The last members of a set may have moved to a partition that is not uploaded yet.
+fn is_needed_for_restore(replica: &LocalReplica) -> bool {
+    let settings = &replica.topic.settings;
+    let had_members = settings.stores_values() && replica.handle.watermarks().committed > Offset::ZERO;
+    had_members && settings.is_uploaded() && !replica.handle.has_stored_queues()
 }
 
 /// A change of notes, and the answer if it succeeds.

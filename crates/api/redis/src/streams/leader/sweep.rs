@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_api_core::Result;
 use highwater_api_log::local_replica::LocalReplica;
-use highwater_api_queues::LocalQueue;
 use highwater_types::PartitionId;
 use tokio::time::timeout;
 
-use super::{Leader, Log, expiry};
+use super::{Log, additions, expiry};
 use crate::RedisService;
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -37,7 +35,7 @@ impl RedisService {
         }
         // A set that still lacks members may seem unused.
         if replica.topic.settings.stores_values()
-            && !matches!(timeout(READ_TIMEOUT, self.sweep_set(replica)).await, Ok(Ok(true)))
+            && !matches!(timeout(READ_TIMEOUT, additions::look_after(self, replica)).await, Ok(Ok(true)))
         {
             return;
         }
@@ -46,19 +44,5 @@ impl RedisService {
         if is_kept && (has_bucket || replica.topic.settings.tiering().is_some()) {
             let _noted_or_repeated = timeout(READ_TIMEOUT, Log::of_stream(&replica.handle).note_last_id()).await;
         }
-    }
-
-    /// Returns whether the set has the members of all its records.
-    async fn sweep_set(&self, replica: &LocalReplica) -> Result<bool> {
-        if Log::of_stream(&replica.handle).length() == 0 {
-            return Ok(true);
-        }
-        let queue = LocalQueue::without_group(replica.handle.clone())?;
-        let leader = Leader { service: self, replica, queue: &queue };
-        let has_all = leader.add_lacking().await?;
-        if has_all {
-            leader.delete_old_additions().await?;
-        }
-        Ok(has_all)
     }
 }

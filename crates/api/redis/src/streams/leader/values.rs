@@ -5,6 +5,7 @@
 //! | `l` | the end of the lock, and its token |
 //! | `m`, the SHA-256 of a member | its score |
 //! | `s`, a score, a member | nothing |
+//! | `?`, a score, a member | nothing; a standby has saved it |
 //! | `u` | an offset; see [`additions`](super::additions) |
 //!
 //! Numbers have 8 bytes, big-endian.
@@ -14,6 +15,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use highwater_api_core::{ApiError, Result};
+use highwater_broker::partition::{MEMBER_NOTES, keys_beginning_with};
 use highwater_groups::queue::notes::Notes;
 use highwater_types::Timestamp;
 use ring::digest::{SHA256, digest};
@@ -162,15 +164,19 @@ fn score_at(notes: &Notes, key: &[u8]) -> Option<u64> {
 }
 
 fn place_of(score: u64, member: &[u8]) -> Bytes {
-    [b"s", &score.to_be_bytes()[..], member].concat().into()
+    [&[MEMBER_NOTES], &score.to_be_bytes()[..], member].concat().into()
 }
 
 /// Returns the members from a score on, in order.
 fn members(notes: &Notes, min: u64) -> impl Iterator<Item = (u64, Bytes)> {
-    notes.range(place_of(min, &[])..Bytes::from_static(b"t")).filter_map(|(place, _)| {
-        let (score, member) = place.get(1..)?.split_first_chunk()?;
-        Some((u64::from_be_bytes(*score), place.slice_ref(member)))
-    })
+    let end = keys_beginning_with(MEMBER_NOTES).end;
+    notes.range(place_of(min, &[])..end).filter_map(|(place, _)| member_at(place))
+}
+
+/// Returns the score and the member in a key.
+pub(super) fn member_at(place: &Bytes) -> Option<(u64, Bytes)> {
+    let (score, member) = place.get(1..)?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*score), place.slice_ref(member)))
 }
 
 pub(super) fn insert(notes: &Notes, members: &[(u64, Bytes)], keeps_scores: bool) -> Plan<Counted> {

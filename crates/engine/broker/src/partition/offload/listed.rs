@@ -1,6 +1,6 @@
 //! Tracks the time up to which the committed records of a partition are listed by a manifest, so that a restore has them.
 
-use highwater_types::Offset;
+use highwater_types::{LogIndex, Offset};
 use tokio::time::Instant;
 
 use crate::decisions::SharedImage;
@@ -14,6 +14,8 @@ pub(in crate::partition) type SharedListed = SharedImage<Listed>;
 pub(in crate::partition) struct Listed {
     /// The offset after the records of the last manifest.
     pub(super) end: Offset,
+    /// The revision of the queues in that manifest.
+    pub(super) queues: Option<LogIndex>,
     /// High watermarks beyond that, each with a time at which it was current.
     awaited: Pending<(Instant, Offset)>,
     until: Option<Instant>,
@@ -39,6 +41,12 @@ impl PartitionHandle {
     pub(crate) fn listed_until(&self) -> Option<Instant> {
         self.note_high_watermark();
         self.listed.lock().until
+    }
+
+    /// Returns whether this replica has stored the present queues and notes. The bucket then has all records from before them.
+    pub fn has_stored_queues(&self) -> bool {
+        let revision = self.queues.with_image(|image| image.revision());
+        self.listed.lock().queues == revision
     }
 
     pub(super) fn note_high_watermark(&self) {

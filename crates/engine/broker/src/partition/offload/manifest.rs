@@ -96,7 +96,9 @@ impl Round<'_> {
     }
 
     pub(super) fn note_listed(&self, end: Offset) {
-        self.handle.listed.lock().end = end;
+        let mut listed = self.handle.listed.lock();
+        listed.end = end;
+        listed.queues = self.given.progress.stored.queues_revision();
     }
 
     /// Returns the state of the partition with these objects, and without its transactions.

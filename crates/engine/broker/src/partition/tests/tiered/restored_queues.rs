@@ -109,6 +109,19 @@ async fn a_group_that_was_created_again_has_no_old_position_and_a_removed_limit_
 }
 
 #[tokio::test]
+async fn notes_count_as_stored_only_after_the_uploads_of_the_other_partitions() {
+    let mut tiered = Tiered::new("stream.name=jobs").await;
+    let handle = tiered.run.handle.clone();
+    for (others_lag, value) in [(false, "first"), (true, "second"), (false, "third")] {
+        tiered.others_lag = others_lag;
+        handle.write_notes(vec![], vec![(EXPIRY_NOTE, Some(value.into()))], false).await.unwrap();
+        assert!(!handle.has_stored_queues());
+        tiered.fill(2, Duration::ZERO).await;
+        assert_eq!(handle.has_stored_queues(), !others_lag, "{value}");
+    }
+}
+
+#[tokio::test]
 async fn a_deleted_stream_comes_back_without_its_expiry() {
     let mut tiered = Tiered::new("stream.name=jobs").await;
     let notes = Vec::from([EXPIRY_NOTE, EXPIRED_NOTE].map(|key| (key, Some("set".into()))));
