@@ -56,11 +56,10 @@ pub(super) async fn answer<C: StreamCall>(of_queue: &queues::Leader<'_>, call: &
 impl Leader<'_> {
     /// Fails if the stream has expired.
     async fn prepare(&self, only_reads: bool) -> Result<()> {
-        if self.replica.topic.settings.stores_values() {
-            self.add_lacking().await?;
-        }
+        // A set that still lacks members may seem unused.
+        let may_expire = !self.replica.topic.settings.stores_values() || self.add_lacking().await?;
         let now = self.service.clock.times().for_expiry(self.replica.topic.created_at);
-        if expiry::is_due(&self.replica.handle.notes(), now) {
+        if may_expire && expiry::is_due(&self.replica.handle.notes(), now) {
             Box::pin(expiry::delete(self.service, self.replica, now)).await?;
         }
         if only_reads {

@@ -85,9 +85,6 @@ impl Leader<'_> {
     /// Returns the records from before a failover or a restore that the notes may lack.
     fn lacking(&self, notes: &Notes) -> Option<OffsetRange> {
         let handle = &self.replica.handle;
-        if self.is_copy() {
-            return None;
-        }
         let start = included_below(notes).max(handle.watermarks().log_start);
         let end = handle.inherited_below();
         (start < end).then(|| OffsetRange::new(start, end))
@@ -96,7 +93,9 @@ impl Leader<'_> {
     /// Returns the note that goes with each change, so that a restore does not add the members again that it has removed.
     pub(super) fn included_note(&self, notes: &Notes) -> Option<Note> {
         let end = self.replica.handle.watermarks().committed;
-        (end > included_below(notes) && self.lacking(notes).is_none()).then(|| note_of(end))
+        // During a failover, a copy takes removals before its lacking members are added.
+        let lacks_none = !self.is_copy() && self.lacking(notes).is_none();
+        (lacks_none && end > included_below(notes)).then(|| note_of(end))
     }
 
     /// Writes that note by itself, unless it has reached `end`.
@@ -108,9 +107,12 @@ impl Leader<'_> {
         Box::pin(self.change_notes(&plan)).await
     }
 
-    /// Adds the members that the notes may lack. Returns false if the set is full, and the rest has to wait for removals.
+    /// Adds the members that the notes may lack. Returns false if some may have to wait, for a failover or for room.
     pub(super) async fn add_lacking(&self) -> Result<bool> {
-        while saved_keys(&self.replica.handle.notes()).next().is_some() && !self.is_copy() {
+        if self.is_copy() {
+            return Ok(false);
+        }
+        while saved_keys(&self.replica.handle.notes()).next().is_some() {
             if !Box::pin(self.change_notes(&|notes| Ok(plan_for_saved(notes)))).await? {
                 return Ok(false);
             }
