@@ -7,7 +7,7 @@ use highwater_net::Stream;
 use highwater_routing::table::Table;
 use highwater_service::Budget;
 use highwater_tests::wait::until;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::amqp_queues::{DELAY, bind_to_fanout, declare_with, delaying, transient};
@@ -154,6 +154,34 @@ fn a_commit_waits_for_room() {
         enlarge(cluster);
         assert_eq!([client.next().await, client.next().await], [Method::ConnectionUnblocked, Method::TxCommitOk]);
         assert_eq!(client.declare(QUEUE).await, 1);
+    });
+}
+
+#[test]
+fn a_waiting_commit_writes_to_its_other_queues_only_once() {
+    simulate(3, async |cluster| {
+        let mut client = plain(cluster).await;
+        // It would move the replica away from the full disk.
+        let off = highwater_proto::v1::SetAutopilotRequest { is_on: false };
+        cluster.admin(0, async move |admin| admin.set_autopilot(off).await).await.unwrap();
+        cluster.ask("POST /v1/topics", json!({"name": "single", "partitions": 1, "replicas": 1})).await;
+        client.declare(QUEUE).await;
+        client.declare("single").await;
+        let full = (0..3).find(|number| cluster.replica(*number, "single").is_some()).unwrap();
+        fill(cluster, &[full]).await;
+        client.call(Method::TxSelect).await;
+        for _ in 0..100 {
+            client.publish(QUEUE, b"a").await;
+        }
+        client.publish("single", b"b").await;
+        client.send(Method::TxCommit).await;
+        expect_blocked(&mut client, "low on disk").await;
+        pass_seconds(10).await;
+        let end = cluster.replica((full + 1) % 3, QUEUE).unwrap().watermarks().log_end;
+        assert!(end.get() < 200, "the records of one attempt and some markers end at {end}");
+        enlarge(cluster);
+        assert_eq!([client.next().await, client.next().await], [Method::ConnectionUnblocked, Method::TxCommitOk]);
+        assert_eq!([client.declare(QUEUE).await, client.declare("single").await], [100, 1]);
     });
 }
 

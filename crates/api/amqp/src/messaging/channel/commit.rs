@@ -51,6 +51,24 @@ struct Plan {
     bytes: usize,
 }
 
+impl Plan {
+    /// Gives an address a round of its own before all others. While it has no room, an attempt then writes nothing else.
+    fn begin_with(&mut self, first: Address) {
+        for (address, (_, round)) in &mut self.targets {
+            *round = if *address == first { 0 } else { *round + 1 };
+        }
+    }
+}
+
+/// Why an attempt has failed.
+#[derive(Default)]
+struct Failure {
+    /// `None` if the channel has failed.
+    refusal: Option<Stored>,
+    /// The address that has refused a publication.
+    address: Option<Address>,
+}
+
 impl Channel {
     /// Carries out a transaction, and waits until it is stored. Otherwise its messages return to their queues.
     pub fn commit_transaction(&mut self, mut transaction: Transaction) -> BoxFuture<'_, Committed> {
@@ -98,7 +116,7 @@ impl Channel {
         }
         self.until_stored().await;
         let refusal = self.confirms.refusal_of_commit.take();
-        if let Some(reason) = refusal.as_ref().and_then(Stored::refusal) {
+        if let Some(reason) = refusal.as_ref().and_then(|(_, stored)| stored.refusal()) {
             return Err(RolledBack(Misuse::PartialCommit(reason).into()));
         }
         self.check_events().map_err(Unknown)
@@ -136,18 +154,24 @@ impl Channel {
         let mut deadline = self.service.clock.instant() + RETRY_TIME;
         let mut backoff = BACKOFF;
         let mut blocked = None;
+        let mut refused_by = None;
         loop {
-            let plan = self.plan(publications);
-            let refusal = match self.begin(&plan, has_acks).await {
+            let mut plan = self.plan(publications);
+            if let Some(address) = refused_by {
+                plan.begin_with(address);
+            }
+            let Failure { refusal, address } = match self.begin(&plan, has_acks).await {
                 Ok(open) => match self.stage_once(publications, &plan, open.as_ref()).await {
-                    None if self.check_events().is_ok() => return Ok((plan, open)),
-                    refusal => refusal,
+                    Ok(()) => return Ok((plan, open)),
+                    Err(failure) => failure,
                 },
                 Err(error) if error.code.is_retryable() => {
-                    Some(Stored::Interrupted { reason: error.message, lacks_room: false })
+                    let refusal = Stored::Interrupted { reason: error.message, lacks_room: false };
+                    Failure { refusal: Some(refusal), address: None }
                 }
                 Err(error) => return Err(RolledBack(error.into())),
             };
+            refused_by = address.or(refused_by);
             plan.targets
                 .keys()
                 .for_each(|address| self.links.tell(*address, Request::EndCommit { is_committed: false }));
@@ -195,16 +219,16 @@ impl Channel {
         self.service.begin_own_transaction(&partitions, is_large).await.map(Some)
     }
 
-    /// Returns the refusal of a publication, if there is one.
     async fn stage_once(
         &mut self,
         publications: &[Outgoing],
         plan: &Plan,
         open: Option<&OwnTransaction>,
-    ) -> Option<Stored> {
+    ) -> Result<(), Failure> {
         let mut positions = BTreeMap::<TopicPartition, u32>::new();
-        let mut owed_bytes = 0;
-        for round in 0..plan.partitions.values().copied().max().unwrap_or(1) {
+        let mut sent = BTreeMap::new();
+        let last_round = plan.targets.values().map(|(_, round)| *round).max().unwrap_or(0);
+        for round in 0..=last_round {
             for outgoing in publications {
                 for address in &outgoing.addresses {
                     let Some((at, _)) = plan.targets.get(address).filter(|(_, its)| *its == round) else { continue };
@@ -212,19 +236,26 @@ impl Channel {
                     let transaction = at.and(open).map(|open| open.transaction.clone());
                     let sequence = self.confirms.add(1, Vec::new());
                     self.send_copy(outgoing, *address, sequence, Some(Staging { transaction, position }));
-                    owed_bytes += COPY_BYTES;
+                    sent.insert(sequence, *address);
                 }
-                if owed_bytes >= OWED_BYTES_MAX {
-                    owed_bytes = 0;
-                    self.until_stored().await;
-                    if self.confirms.refusal_of_commit.is_some() || self.check_events().is_err() {
-                        return self.confirms.refusal_of_commit.take();
-                    }
+                if sent.len() * COPY_BYTES >= OWED_BYTES_MAX {
+                    self.until_staged(std::mem::take(&mut sent)).await?;
                 }
             }
-            self.until_stored().await;
+            self.until_staged(std::mem::take(&mut sent)).await?;
         }
-        self.confirms.refusal_of_commit.take()
+        Ok(())
+    }
+
+    /// Waits for the copies that were sent, whose addresses are given by their sequences.
+    async fn until_staged(&mut self, sent: BTreeMap<u64, Address>) -> Result<(), Failure> {
+        self.until_stored().await;
+        let has_failed = self.check_events().is_err();
+        match self.confirms.refusal_of_commit.take() {
+            Some((sequence, refusal)) => Err(Failure { refusal: Some(refusal), address: sent.get(&sequence).copied() }),
+            None if has_failed => Err(Failure::default()),
+            None => Ok(()),
+        }
     }
 
     /// Takes the leases from their hosts, which it notes in `entrusted`, and has the coordinator decide.

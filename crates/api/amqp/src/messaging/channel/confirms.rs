@@ -45,8 +45,8 @@ pub(super) struct Confirms {
     failure: Option<String>,
     /// True while a commit sends its publications.
     pub(super) is_committing: bool,
-    /// Why one of these was not stored.
-    pub(super) refusal_of_commit: Option<Stored>,
+    /// The sequence of one of these that was not stored, and why.
+    pub(super) refusal_of_commit: Option<(u64, Stored)>,
 }
 
 impl Confirms {
@@ -118,7 +118,7 @@ impl Confirms {
                 waiting.outcome = refusal.clone().map_or(Confirmed::Stored, Confirmed::Refused);
             }
             if waiting.is_of_commit && refusal.is_some() {
-                self.note_refusal_of_commit(outcome);
+                self.note_refusal_of_commit(*sequence, outcome);
             } else if let Stored::Failed { reason, .. } = outcome
                 && self.selected_from.is_none_or(|from| *sequence < from)
             {
@@ -128,13 +128,13 @@ impl Confirms {
     }
 
     /// After one refusal, the later batches of a transaction are out of sequence. So the most lasting one counts.
-    fn note_refusal_of_commit(&mut self, outcome: &Stored) {
+    fn note_refusal_of_commit(&mut self, sequence: u64, outcome: &Stored) {
         let weight = |outcome: &Stored| match outcome {
             Stored::Interrupted { lacks_room, .. } => u8::from(*lacks_room),
             _ => 2,
         };
-        if self.refusal_of_commit.as_ref().is_none_or(|known| weight(known) < weight(outcome)) {
-            self.refusal_of_commit = Some(outcome.clone());
+        if self.refusal_of_commit.as_ref().is_none_or(|(_, known)| weight(known) < weight(outcome)) {
+            self.refusal_of_commit = Some((sequence, outcome.clone()));
         }
     }
 
