@@ -60,21 +60,27 @@ final class Failover {
     /** Moves in both directions, so that the work never runs out. */
     private void move() {
         try (JMSContext context = Nodes.connectWithFailover(JMSContext.SESSION_TRANSACTED)) {
-            Queue left = context.createQueue("left");
-            Queue right = context.createQueue("right");
-            JMSConsumer fromLeft = context.createConsumer(left);
-            JMSConsumer fromRight = context.createConsumer(right);
             while (!isOver) {
-                try {
-                    if (moveSome(context, fromLeft, right, 3) + moveSome(context, fromRight, left, 2) > 0) {
-                        context.commit();
-                        commits.release();
-                    }
-                } catch (JMSRuntimeException failure) {
-                    System.out.println("rolled back: " + failure.getMessage());
-                    context.rollback();
+                moveUntilFailure(context);
+            }
+        }
+    }
+
+    /** Closes its consumers, because after a failed commit Qpid JMS may return prefetched messages that it has released. */
+    private void moveUntilFailure(JMSContext context) {
+        Queue left = context.createQueue("left");
+        Queue right = context.createQueue("right");
+        try (JMSConsumer fromLeft = context.createConsumer(left);
+                JMSConsumer fromRight = context.createConsumer(right)) {
+            while (!isOver) {
+                if (moveSome(context, fromLeft, right, 3) + moveSome(context, fromRight, left, 2) > 0) {
+                    context.commit();
+                    commits.release();
                 }
             }
+        } catch (JMSRuntimeException failure) {
+            System.out.println("rolled back: " + failure.getMessage());
+            context.rollback();
         }
     }
 
